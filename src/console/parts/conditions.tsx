@@ -176,7 +176,7 @@ function remedyOf({ kind, subject }: Condition): ComponentChildren {
     case 'failing-worker':
       return <a href={link('errors', { worker: subject ?? undefined })}>See its errors</a>;
     case 'hung-chord':
-      return <a href={subject === null ? link('workers') : link('tasks', subject)}>See the lost part</a>;
+      return <a href={subject === null ? link('workers') : link('tasks', subject)}>See the chord</a>;
     case 'dead-letters':
       return <a href={link('dead-letters')}>Open the dead letters</a>;
     case 'redis-nearly-full':

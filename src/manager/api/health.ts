@@ -3,6 +3,7 @@ import type { Celeriac } from '../../app/app.ts';
 import { describeSchedule } from '../../beat/overview.ts';
 import { readReports } from '../../beat/reports.ts';
 import { mayBeAlive } from '../../broker/places/members.ts';
+import { RedisReplyError } from '../../errors.ts';
 import type { TaskStatistics } from '../../features/history/statistics/task-statistics.ts';
 import { Fleet } from '../../operations/base/fleet.ts';
 import type { Past } from '../../operations/base/past.ts';
@@ -11,11 +12,13 @@ import { deriveConditions } from '../../operations/health/derive.ts';
 import { Onsets } from '../../operations/health/onsets.ts';
 import { readBacklogs, type Fronts } from '../../operations/health/reading/backlogs.ts';
 import { beatStoppedSince } from '../../operations/health/reading/beat-stop.ts';
+import { readBlockingRuns } from '../../operations/health/reading/blocking-runs.ts';
 import { runChecks } from '../../operations/health/reading/checks.ts';
 import { dropsIn } from '../../operations/health/reading/drops.ts';
 import { fleetPortsOf } from '../../operations/health/reading/ports.ts';
 import { runsByName } from '../../operations/health/reading/runs.ts';
 import { readBroker, readResultServer } from '../../operations/health/reading/server.ts';
+import { StrandedChords } from '../../operations/health/reading/stranded-chords.ts';
 import type { HungChord, Symptoms } from '../../operations/health/symptoms.ts';
 import { THRESHOLDS } from '../../operations/health/thresholds.ts';
 import { departedWorkers, isRecentlyLost, type DepartedWorker } from '../../operations/history/departed-workers.ts';
@@ -35,11 +38,18 @@ const isUnscraped = ({ kind, subject }: Condition): boolean =>
   ['abandoned-tasks', 'visibility-timeout', 'dead-letters', 'other'].includes(kind) ||
   (kind === 'unknown' && (subject === 'setup' || subject === 'events'));
 
+/** Redis may refuse a broadcast when it is full, or a scan by its ACL. That must not hide the other symptoms. */
+function unlessRefused(error: unknown): never[] {
+  if (error instanceof RedisReplyError) return [];
+  throw error;
+}
+
 export class Health {
   readonly onsets = new Onsets();
   readonly #app: Celeriac;
   readonly #system: System;
   readonly #fronts: Fronts = new Map();
+  readonly #stranded = new StrandedChords();
   readonly #reading = new SingleFlight<Symptoms>();
   readonly #findWithoutEvents: () => Promise<string[]>;
   readonly #eventsBudget = new CommandBudget();
@@ -84,12 +94,22 @@ export class Health {
     const app = this.#app;
     const past = app.history.past();
     const deaths = past.then((known) => departedWorkers(known).filter(isRecentlyLost));
+    const drops = past.then((known) => dropsIn(known.tasks(), known.workers));
     const checks = {
       servers: () => this.#servers(),
       queues: async () => this.#queues(discovery, (await past.catch(() => null))?.workers ?? []),
-      tasks: async () => this.#tasks(await past),
+      tasks: async () => ({ drops: await drops, ...(await this.#tasks(await past)) }),
       workers: async () => ({ deaths: await deaths }),
-      chords: async () => ({ hungChords: await hungChords(app, await past, await deaths) }),
+      chords: async () => ({
+        hungChords: await hungChords(app, await past, await deaths),
+        strandedChords: await this.#stranded
+          .read(
+            this.#system.searchPorts((await drops).findLast(({ reason }) => reason === 'discarded')?.id),
+            await past,
+            await drops,
+          )
+          .catch(unlessRefused),
+      }),
       schedules: () => this.#schedules(),
     };
     return runChecks(checks, app.logger);
@@ -130,7 +150,9 @@ export class Health {
     if (backlogs.length === 0 && (hasLease || isHeard)) return { backlogs, hasWorkers: true };
     const replies = await fleet.queuesByNode();
     // A worker that has restarted under the same name is not absent.
-    const absentWorkers = roster.filter(({ name }) => (replies.get(name) ?? []).length === 0);
+    const absentWorkers = roster
+      .filter(({ name }) => (replies.get(name) ?? []).length === 0)
+      .map((worker) => ({ ...worker, hasReplied: replies.has(worker.name) }));
     return { backlogs, absentWorkers, hasWorkers: hasLease || replies.size > 0 };
   }
 
@@ -144,7 +166,7 @@ export class Health {
     // Without a recording, a task that has ended still seems to run.
     return {
       isRecording,
-      drops: dropsIn(records),
+      blockingIds: isRecording ? await readBlockingRuns(this.#system.fleetPorts(), records).catch(unlessRefused) : [],
       tasks: isRecording ? tasks : tasks.map((task) => ({ ...task, running: [] })),
     };
   }

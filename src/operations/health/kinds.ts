@@ -31,7 +31,7 @@ export const CONDITION_KINDS = [
   'overdue-schedule',
   'failed-schedule',
   'duplicated-schedule',
-  // The subject is the id of a lost part.
+  // The subject is the id of a lost part, or of the chord's group if no part is known.
   'hung-chord',
   // The subject is the check that has no result.
   'unknown',

@@ -14,14 +14,19 @@ export interface Symptoms {
   /** The queues in which tasks are due. */
   readonly backlogs?: readonly Backlog[];
   /** The workers that did not report any queue: they are busy, starting, shutting down or gone. */
-  readonly absentWorkers?: readonly Pick<WorkerProcess, 'status' | 'lastSeenMs'>[];
+  readonly absentWorkers?: readonly (Pick<WorkerProcess, 'status' | 'lastSeenMs'> & {
+    readonly hasReplied?: boolean;
+  })[];
   readonly tasks?: readonly TaskSymptoms[];
+  /** The long runs behind which prefetched tasks of other types wait for a slot. */
+  readonly blockingIds?: readonly string[];
   /** The oldest first. */
   readonly drops?: readonly Drop[];
   readonly isRecording?: boolean;
   /** The latest first. */
   readonly deaths?: readonly Death[];
   readonly hungChords?: readonly HungChord[];
+  readonly strandedChords?: readonly StrandedChord[];
   readonly withoutEvents?: readonly string[];
   readonly schedule?: ScheduleOverview;
   readonly beatStoppedSinceMs?: number;
@@ -43,6 +48,12 @@ export interface Backlog {
   readonly pausedSinceMs: number | null;
   readonly consumers: readonly Consumer[];
   readonly hasOnlyPython: boolean;
+  /** When a reading last found a consumer, while tasks waited. */
+  readonly consumedAtMs?: number | undefined;
+  /** If it has no consumer, a queue with a similar name that has one. */
+  readonly similarQueue?: string | null;
+  /** The task name of the first message that is due. */
+  readonly firstTask?: string | null;
   /** False if the first messages wait for their ETA, or all wait for a limit. */
   readonly isDue: boolean;
   /** Since when the queue has been seen to stand still. Null if it was not watched. */
@@ -61,6 +72,13 @@ export interface Consumer {
    * `silent`: it does not reply. `unknown`: it has no remote control, or does not report its slots.
    */
   readonly state: 'free' | 'busy' | 'limited' | 'unable' | 'silent' | 'unknown';
+  /** The runs that keep it busy. */
+  readonly holders?: readonly SlotHolder[];
+}
+
+export interface SlotHolder {
+  readonly id: string;
+  readonly task: string;
 }
 
 /** The calls of a task that no consumer of their queue has. */
@@ -98,7 +116,9 @@ export interface Drop {
   /** Null if no event has named it, as with a call that had expired when a worker took it. */
   readonly name: string | null;
   readonly atMs: number;
-  readonly reason: 'expired' | 'unregistered';
+  /** A worker that lacks the task keeps a dead letter (`unregistered`), unless it is Python's (`discarded`). */
+  readonly reason: 'expired' | 'unregistered' | 'discarded';
+  readonly worker: string | null;
 }
 
 export type Usual = Readonly<Record<Run['outcome'], number> & Record<'p50' | 'p95', number | null>>;
@@ -109,6 +129,14 @@ export interface Death {
   readonly isBack: boolean;
   readonly tasks: readonly Pick<UnfinishedTask, 'id' | 'state'>[];
   readonly unknowns: readonly unknown[];
+}
+
+/** A chord whose missing parts are nowhere, since calls were discarded. Nothing records which chord those belonged to. */
+export interface StrandedChord {
+  readonly groupId: string;
+  readonly missing: number;
+  /** The discarded call that fits it best. */
+  readonly drop: Drop;
 }
 
 export interface HungChord {

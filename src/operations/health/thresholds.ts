@@ -21,6 +21,8 @@ export const THRESHOLDS = {
   growthIntervals: 4,
   growthIntervalMs: 30_000,
   minGrowth: 5,
+  /** A paused queue may be forgotten if it has grown in each third of this time. The samples reach no further back. */
+  pausedGrowthMs: 15 * MINUTE_MS,
 
   /** The recent runs of a task are those of this time, or the last `recentRuns` if those are more. */
   recentMs: MINUTE_MS,
@@ -43,7 +45,7 @@ export const THRESHOLDS = {
   /** A task has slowed down if this share of its runs has, each by at least `minSlowdownSeconds`. */
   slowShare: 0.8,
   minSlowdownSeconds: 0.5,
-  /** A run hangs after this time, if that is also this multiple of the usual p95. */
+  /** A run hangs after this time, if that is also this multiple of the p95 of the runs that are known. */
   hungMs: MINUTE_MS,
   hungFactor: 20,
 
@@ -54,6 +56,9 @@ export const THRESHOLDS = {
    * for those of Python about every two minutes.
    */
   abandonedMs: 3 * MINUTE_MS,
+  /** After calls were discarded, the time between two scans for open chords, and between two searches for their parts. */
+  chordScanMs: 30_000,
+  chordCheckMs: 10_000,
   /** A periodic task is overdue after this delay. It allows for clock skew, and for the interval of beat's reports. */
   overdueMs: MINUTE_MS,
   /** The clocks of beat and a worker may differ by this much. */

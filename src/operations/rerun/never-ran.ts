@@ -1,22 +1,45 @@
 /**
- * Recognizes a task that is marked as failed because an earlier task of its chain or chord failed. It was never sent,
- * and its stored arguments lack the earlier task's result, so it must not be rerun.
+ * Recognizes a task that is marked as failed without a run, and cannot be rerun. Either its worker discarded it, or an
+ * earlier task of its chain or chord failed, whose result its stored arguments lack.
  */
 import { isDeepStrictEqual } from 'node:util';
+import type { TaskRecord } from '../../features/history/record.ts';
 import { exceptionRepr, failedPartOf, readWireException } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
+import { FAILURE } from '../../protocol/states.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
+import { dropsIn } from '../health/reading/drops.ts';
 import { storedResult, type HistoryPorts } from './ports.ts';
 
 export interface NeverRanPorts extends HistoryPorts {
+  /** Returns the task's details from the recorded events. */
+  readonly recorded: (taskId: string) => Promise<TaskRecord | undefined>;
   /** Returns the ids of the tasks that failed at about this time, the nearest first. */
   readonly failedAround: (atMs: number) => readonly string[];
 }
 
 const MAX_COMPARED = 20;
 const MAX_NAMED = 3;
+
+/** Explains a call that a worker without its task has taken, and of which no message is kept. Returns null for others. */
+export async function whyDiscarded(ports: NeverRanPorts, id: string, stored: TaskMeta | null): Promise<string | null> {
+  const recorded = await ports.recorded(id);
+  const drop = dropsIn(recorded === undefined ? [] : [recorded]).find(({ reason }) => reason !== 'expired');
+  // Python stores neither a parent nor a traceback, unlike for a task that raises or inherits this error.
+  const isStored =
+    stored?.status === FAILURE &&
+    stored.parentId === null &&
+    !stored.traceback &&
+    readWireException(stored.result)?.exc_type === 'NotRegistered';
+  if (stored?.extra['args'] != null || (!isStored && (drop === undefined || recorded?.traceback !== undefined)))
+    return null;
+  return (
+    `${drop?.worker ?? 'its worker'} did not have the task, and its message is gone. No setting makes a Python worker ` +
+    'keep such a call. Deploy the task, and send the call again as a new task'
+  );
+}
 
 /** Returns why the task did not run and which task to look at, or null if its result does not show that. */
 export async function whyNeverRan(ports: NeverRanPorts, stored: TaskMeta): Promise<string | null> {

@@ -9,7 +9,6 @@ import { unsentTasks } from '../../canvas/follow-ups/unsent-tasks.ts';
 import { InputError } from '../../errors.ts';
 import type { Failure, Failures } from '../../features/history/failures.ts';
 import type { HistoryKeys } from '../../features/history/keys.ts';
-import type { TaskRecord } from '../../features/history/record.ts';
 import type { RerunMessage, RerunSource } from '../../features/history/scripts.ts';
 import { decodeEnvelope, encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { CALL_HEADER, RERUN_HEADER } from '../../protocol/origin.ts';
@@ -25,7 +24,7 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
 import { storedState } from '../state/stored-state.ts';
 import { chordAwaiting, failLostPart } from './lost-part.ts';
 import { lostRunOf, type LostRun } from './lost-run.ts';
-import { whyNeverRan, type NeverRanPorts } from './never-ran.ts';
+import { whyDiscarded, whyNeverRan, type NeverRanPorts } from './never-ran.ts';
 import { storedResult } from './ports.ts';
 import {
   encodingNotes,
@@ -43,8 +42,6 @@ export interface RerunPorts extends NeverRanPorts {
   readonly historyKeys: HistoryKeys;
   readonly failures: Failures;
   readonly sourceQueues: SourceQueues;
-  /** Returns the task's details from the recorded events. */
-  readonly recorded: (taskId: string) => Promise<TaskRecord | undefined>;
 }
 
 export interface RerunPlan {
@@ -122,7 +119,8 @@ export async function planRerun(ports: RerunPorts, taskId: string, changes: Chan
   }
 
   const lost = await lostRun(ports, taskId);
-  if (lost === null) return mayHaveFailed ? refuse(taskId, 'no failure of it is stored') : refuseState(taskId, state);
+  if (lost === null && !mayHaveFailed) refuseState(taskId, state);
+  if (lost === null) refuse(taskId, (await whyDiscarded(ports, taskId, stored)) ?? 'no failure of it is stored');
   if (lost.kind === 'held') {
     rejectOtherScope(ports.config, taskId, lost.headers, changes.scope);
     if (isChanged(changes)) refuse(taskId, 'its arguments cannot be changed, since its message is requeued as it is');
@@ -230,7 +228,10 @@ async function failedCall(
   stored: TaskMeta | null,
   failure: Failure | undefined,
 ): Promise<StoredCall> {
-  const neverRan = stored === null || failure !== undefined ? null : await whyNeverRan(ports, stored);
+  const neverRan =
+    stored === null || failure !== undefined
+      ? null
+      : ((await whyDiscarded(ports, taskId, stored)) ?? (await whyNeverRan(ports, stored)));
   if (neverRan !== null) refuse(taskId, neverRan);
   return (
     callIn(stored) ??

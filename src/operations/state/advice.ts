@@ -49,6 +49,8 @@ export function advice(facts: Facts): string | null {
     return 'Check that worker. It is too busy to reply, has lost its connection, or has died';
   if (deadLetter !== null) return `Remove the cause, then: celeriac dead-letter requeue ${deadLetter.id}`;
   if (resumedAs !== null) return whyAdvice(resumedAs);
+  if (place === 'ended' && taskState === FAILURE && facts.exception?.startsWith('NotRegistered(') === true)
+    return 'Deploy the task that the error names to all workers of its queue. Then send the call again as a new task';
   // A rerun of a kept message leaves no flag, so the result may also have been ignored, or have expired.
   if (place === 'ended' && taskState === FAILURE && state === PENDING)
     return `See the error: celeriac tasks show ${taskId}. If a rerun was interrupted, repeat it: celeriac tasks rerun ${taskId}`;
@@ -83,7 +85,7 @@ function chordAdvice({ size, ended, missing: [part] }: Of<'chord'>): string {
   if (ended >= (size ?? 0)) return 'Ask again in a moment';
   return (
     'A part that cannot be found runs on a Python worker without task_track_started (see celeriac inspect active), was not sent yet, ' +
-    'is beyond --max-messages in its queue, or is lost. Send the chord again only if a part is lost: that repeats all of its parts'
+    'is beyond --max-messages in its queue, or is lost, as when a Python worker did not have its task. Send the chord again only if a part is lost: that repeats all of its parts'
   );
 }
 

@@ -141,7 +141,7 @@ function unknownsOf(
     add(
       'task_track_started',
       `${pluralize(unidentified, 'part')} cannot be identified. Such a part may not have been sent yet, have been purged, ` +
-        'or have raised Ignore, which a chord never counts. ' +
+        'have been discarded by a Python worker that lacks its task, or have raised Ignore, which a chord never counts. ' +
         'If a Python worker runs it or died with it, only task_track_started shows which chord it belongs to.',
     );
   if (chords.some(({ bodyId }) => bodyId === null))

@@ -58,12 +58,18 @@ async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
   const warnings = async () => (await get('/cluster/warnings')).body['warnings'] as Warning[];
   const incidents = async () => (await warnings()).filter(({ severity }) => severity !== 'info');
   /** Waits until exactly these conditions are listed in this order, each given as its kind and subject. */
-  async function shows(expected: string[], meanwhile?: () => Promise<unknown>): Promise<Warning[]> {
+  async function shows(
+    expected: string[],
+    meanwhile?: () => Promise<unknown>,
+    { inAnyOrder = false } = {},
+  ): Promise<Warning[]> {
     let found: Warning[] = [];
     const names = (): string[] => found.map(({ kind, subject }) => `${kind} ${subject ?? ''}`.trim());
     const matches = async (): Promise<boolean> => {
       await meanwhile?.();
       found = await incidents();
+      if (inAnyOrder)
+        found.sort((a, b) => expected.indexOf(`${a.kind} ${a.subject}`) - expected.indexOf(`${b.kind} ${b.subject}`));
       return names().join() === expected.join();
     };
     await until('the conditions', matches, 90_000).finally(() => expect(names()).toEqual(expected));
@@ -74,7 +80,7 @@ async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
     until('a heartbeat', async () =>
       (await api.app.history.past()).workers.some((each) => each.pid === pid && each.heartbeatSeconds !== null),
     );
-  return { app: api.app, get, warnings, incidents, shows, series, sees };
+  return { app: api.app, api, get, warnings, incidents, shows, series, sees };
 }
 
 (findPython() === undefined ? describe.skip : describe)('conditions', () => {
@@ -93,6 +99,8 @@ async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
       dropMs: 500,
       jitterShare: 0.2,
       hungMs: 20_000,
+      chordScanMs: 0,
+      chordCheckMs: 500,
     });
   });
 
@@ -149,6 +157,59 @@ async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
     hang.abort();
     await app.control.addConsumer('typo');
     await shows([]);
+  });
+
+  scenario('a new task that hangs before queued or prefetched tasks is named until it is terminated', async (url) => {
+    const { api, shows } = await watch(url);
+    const hang = async (queue: string, prefetchMultiplier: number) => {
+      const app = appOf(url);
+      const [started, end] = [deferred<undefined>(), deferred<undefined>()];
+      app.task(`new.${queue}`, () => (started.resolve(undefined), end.promise));
+      const nodename = `${queue}@h`;
+      const queues = app.queues.select({ nodename, include: [queue] });
+      await testWorker(app, { nodename, queues, concurrency: 1, prefetchMultiplier, withoutGrace: true }).start();
+      onCleanup(() => end.resolve(undefined));
+      await app.sendTask(`new.${queue}`, { queue });
+      await started.promise;
+      return send(app, 'quick', 3, { queue });
+    };
+    const waiting = await hang('queued', 1);
+    waiting.push(...(await hang('prefetched', 10)));
+    await api.app.sendTask('quick', { queue: 'qeued' });
+    const rows = await shows(
+      ['unconsumed-queue qeued', 'slow-task new.prefetched', 'slow-task new.queued'],
+      undefined,
+      { inAnyOrder: true },
+    );
+    expect(rows.find(({ subject }) => subject === 'qeued')?.summary).toContain('the similar queue "queued" has one');
+    const ids = rows.flatMap(({ counts }) => counts?.[0]?.ids ?? []);
+    await api.ask(keyOf('root'), 'POST', '/history/revoke', { ids, terminate: true });
+    await Promise.all(waiting.map((result) => result.get({ timeout: 60 })));
+    await shows(['unconsumed-queue qeued']);
+  });
+
+  scenario('a call that Python discards names its worker and its chord, but not the chords that go on', async (url) => {
+    const [{ app, shows, incidents }, gate] = [await watch(url), closedGate()];
+    const args = ['-E', '-n', 'old@h', '-P', 'threads', '-c', '4', '--without-mingle'];
+    await startPythonWorker({ broker: url }, { args, settings: { result_extended: true } });
+    await app.control.pauseQueue('later');
+    const stranded = await python(
+      { broker: url },
+      `from celery import chord
+chord([echo.s(1), echo.s(1).set(queue='later')], echo.s())()
+chord([app.signature('tasks.gated', [${JSON.stringify(gate.path)}])], echo.s())()
+print(json.dumps(chord([echo.s(1), app.signature('new', task_id='part')], echo.s())().parent.id))`,
+    );
+    const [dropped] = await shows(['dropped-task new']);
+    expect(dropped?.text).toMatch(/old@h did not have the task(?!.*dead letters)/u);
+    await expect(app.history.rerun('part')).rejects.toThrow(/old@h did not have the task.* as a new task$/u);
+    // Python does not say which chord its running task belongs to, so each of them may still finish.
+    const endMs = Date.now() + 4 * THRESHOLDS.chordCheckMs;
+    do expect(await incidents()).toHaveLength(1);
+    while (Date.now() < endMs);
+    gate.open();
+    const [, chord] = await shows(['dropped-task new', `hung-chord ${String(stranded)}`]);
+    expect(chord?.summary).toContain('probably a call of new that old@h discarded');
   });
 
   scenario('a worker that dies, and one that keeps dying', async (url) => {
@@ -264,7 +325,10 @@ async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
     const [{ app, shows, warnings }, release] = [await watch(url, {}, { checksSetup: true }), appOf(url)];
     const old = await work(appOf(url), 'old@h');
     const [dropped] = await shows(['dropped-task new'], () => run(app, 'new', 5));
-    expect(dropped).toMatchObject({ severity: 'critical', summary: expect.stringContaining('does not have the task') });
+    expect(dropped).toMatchObject({
+      severity: 'critical',
+      summary: expect.stringContaining('old@h did not have the task'),
+    });
     await until('the note', async () =>
       (await warnings()).some(({ kind, severity }) => kind === 'dead-letters' && severity === 'info'),
     );
@@ -276,7 +340,7 @@ async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
     await Promise.all([old.stop(), work(release)]);
     await run(app, 'new', 20);
     await shows(['dead-letters']);
-    for await (const { id } of app.deadLetters.each({ limit: 10_000 })) await app.deadLetters.discard([id]);
+    for await (const { id } of app.deadLetters.each({ limit: 10_000 })) await app.deadLetters.requeue([id]);
     await shows([]);
   });
 

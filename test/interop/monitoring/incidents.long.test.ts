@@ -327,7 +327,7 @@ const sendPhotos = (count: number): Promise<unknown> =>
     await operator.open();
     await operator.condition('Worker python@doomed');
     const hung = await operator.condition('its part videos.encode was lost');
-    expect(await hung.getByRole('link', { name: 'See the lost part' }).getAttribute('href')).toContain(part);
+    expect(await hung.getByRole('link', { name: 'See the chord' }).getAttribute('href')).toContain(part);
     await operator.inspect();
     await operator.follow('2 tasks were lost');
     await operator.table('Tasks').getByRole('checkbox', { name: 'Select all' }).check();

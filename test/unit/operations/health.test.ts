@@ -1,10 +1,12 @@
 import { expect, test } from '@jest/globals';
 import type { EntryOverview } from '../../../src/beat/overview.ts';
 import type { TaskRecord } from '../../../src/features/history/record.ts';
+import type { WorkerProcess } from '../../../src/features/history/roster.ts';
 import { deriveConditions } from '../../../src/operations/health/derive.ts';
 import { beatStoppedSince } from '../../../src/operations/health/reading/beat-stop.ts';
 import { dropsIn } from '../../../src/operations/health/reading/drops.ts';
 import { runsByName } from '../../../src/operations/health/reading/runs.ts';
+import { similarQueue } from '../../../src/operations/health/reading/similar-queue.ts';
 import type {
   Backlog,
   Consumer,
@@ -85,6 +87,7 @@ const periodic = (...offsets: number[]) => ({
   ...schedule('running', null),
   ...task('', { arrivals: [2400, 1800, 1200, 600].flatMap((start) => offsets.map((offset) => ago(start - offset))) }),
 });
+const WORKERS = [{ name: 'py@h', language: 'python', fromMs: 0 }] as WorkerProcess[];
 /** Returns the symptoms of calls that never started, three seconds apart. */
 function unrun(length: number, facts: Partial<TaskRecord>, endedSeconds = 0) {
   const record = (_: unknown, at: number): TaskRecord => ({
@@ -95,10 +98,34 @@ function unrun(length: number, facts: Partial<TaskRecord>, endedSeconds = 0) {
     steps: [],
     ...facts,
   });
-  return { drops: dropsIn(Array.from({ length }, record)) };
+  return { drops: dropsIn(Array.from({ length }, record), WORKERS) };
 }
 const EXPIRED = { revokeReason: 'expired' } as const;
 const HUNG = { running: [{ id: 'a', sinceMs: ago(60), worker: 'b@h' }] };
+const DISCARDED = { state: 'FAILURE', exception: "NotRegistered('pay')", worker: 'py@h' } as const;
+const runFor = (seconds: number) => ({ running: [{ id: 'a', sinceMs: ago(seconds) }] });
+/** Returns a queue whose only slot is held by the run `a` of `pay`. */
+const held = (firstTask: string, stillSeconds = 60, more: Partial<Backlog> = {}) =>
+  queue([], stillSeconds, {
+    firstTask,
+    consumers: [{ name: 'b@h', state: 'busy', holders: [{ id: 'a', task: 'pay' }] }],
+    ...more,
+  });
+/** Returns a paused queue with one depth for each half minute. */
+const pausedFor = (seconds: number, depthAt: (at: number) => number) =>
+  queue(['free'], seconds, {
+    pausedSinceMs: ago(seconds),
+    queued: depthAt(30),
+    ...depths(...Array.from({ length: 30 }, (_, at) => depthAt(at))),
+  });
+const missedReply = (consumedSeconds: number, hasReplied = false): Partial<Symptoms> => ({
+  ...queue([], 60, { consumedAtMs: ago(consumedSeconds) }),
+  hasWorkers: hasReplied,
+  absentWorkers: [{ status: 'online', lastSeenMs: ago(1), hasReplied }],
+});
+const stranded = (seconds: number) => ({
+  strandedChords: unrun(1, DISCARDED, seconds).drops.map((drop) => ({ groupId: 'g', missing: 1, drop })),
+});
 const DEPLOY = { hasWorkers: false, absentWorkers: [{ status: 'stopped', lastSeenMs: ago(5) }] } as const;
 const EVICTS = { eviction: 'evicts', evictionPolicy: 'allkeys-lru' } as const;
 
@@ -113,6 +140,13 @@ test.each<Case>([
   ['a rate limit', queue(['limited'], 900), ''],
   ['an ETA or a shared limit', queue(['free'], 900, { isDue: false }), ''],
   ['a pause', queue(['free'], 900, { pausedSinceMs: 1, ...depths(1, 2, 3, 4) }), 'info unconsumed-queue'],
+  ['a long pause with steady growth', pausedFor(900, (at) => at), 'warning unconsumed-queue'],
+  ['a shorter pause with growth', pausedFor(899, (at) => at), 'info unconsumed-queue'],
+  ['a long pause with one burst', pausedFor(900, (at) => (at < 15 ? 1 : 500)), 'info unconsumed-queue'],
+  ['a growing pause during a deploy', { ...pausedFor(900, (at) => at), ...DEPLOY }, 'warning unconsumed-queue'],
+  ['a worker that misses one reply', missedReply(15), ''],
+  ['a worker that keeps missing replies', missedReply(30), 'critical no-workers'],
+  ['a worker that has cancelled its queue', missedReply(15, true), 'critical unconsumed-queue'],
   ['no consumer', queue([], 30), 'critical unconsumed-queue'],
   ['one task without a consumer', queue([], 900, { queued: 1 }), 'warning unconsumed-queue'],
   ['no workers', { ...queue([], 30), hasWorkers: false }, 'critical no-workers'],
@@ -138,6 +172,23 @@ test.each<Case>([
   ['mixed run times', task('..S'.repeat(10) + '.SS'.repeat(7)), ''],
   ['a task that was always slow', task('S'.repeat(50)), ''],
   ['a run that hangs', task(GOOD, { running: [{ id: 'a', sinceMs: ago(60) }] }), 'warning slow-task'],
+  ['a long first run', task('', runFor(899)), ''],
+  ['a very long first run', task('', runFor(900)), 'info slow-task'],
+  ['a first run that blocks others', { ...task('', HUNG), ...held('mail') }, 'warning slow-task'],
+  ['a first run that blocks others briefly', { ...task('', runFor(59)), ...held('mail') }, ''],
+  ['a first run that blocks prefetched tasks', { ...task('', HUNG), blockingIds: ['a'] }, 'warning slow-task'],
+  ['a first run before more of its kind', { ...task('', HUNG), ...held('pay') }, ''],
+  ['a first run in a queue that moves', { ...task('', HUNG), ...held('mail', 5) }, ''],
+  [
+    'a first run in a paused queue',
+    { ...task('', HUNG), ...held('mail', 60, { pausedSinceMs: ago(60) }) },
+    'info unconsumed-queue',
+  ],
+  [
+    'a long run that is rare',
+    { ...task('', { ...HUNG, usual: { succeeded: 1, failed: 0, retried: 0, p50: 90, p95: 90 } }), ...held('mail') },
+    '',
+  ],
   [
     'a run whose result is refused',
     { ...task(GOOD, HUNG), ...redis({ name: 'results', refusal: 'READONLY' }) },
@@ -148,6 +199,16 @@ test.each<Case>([
   ['calls of which half expire', { ...unrun(20, EXPIRED), ...task(GOOD) }, 'warning dropped-task'],
   ['calls that expire briefly', unrun(8, EXPIRED), ''],
   ['expiries that have ended', { ...unrun(20, EXPIRED, 90), ...task(GOOD) }, ''],
+  ['one call that Python has discarded', unrun(1, DISCARDED), 'warning dropped-task'],
+  ['one call that became a dead letter', unrun(1, { ...DISCARDED, worker: 'a@h' }), ''],
+  ['a discarded call long ago', unrun(1, DISCARDED, 901), ''],
+  [
+    'a discarded call that only another worker has',
+    { ...unrun(1, DISCARDED, 9), ...task('.') },
+    'warning dropped-task',
+  ],
+  ['a chord with a discarded part', stranded(60), 'warning hung-chord'],
+  ['a chord whose part was discarded long ago', stranded(901), 'info hung-chord'],
   ['revokes and duplicates', unrun(20, { revokeReason: 'duplicate' }), ''],
 
   ['a death without harm', { deaths: [death(10)] }, ''],
@@ -237,6 +298,7 @@ test('failures are not counted where the successes beside them are missing', () 
     failure('old', 1, 'STARTED', 'FAILURE'),
     failure('new', 6, 'STARTED', 'FAILURE'),
     failure('kept', 7, 'FAILURE'),
+    failure('requeued', 6, 'FAILURE', 'STARTED'),
   ];
   expect(runsByName(all, 5, [])).toMatchObject([{ runs: [{ id: 'new' }], latest: { atMs: 7, isReported: false } }]);
 });
@@ -274,4 +336,40 @@ test("a beat's stop counts from its last report, or else from the first of conti
   expect(since('redbeat')).toBe(nowMs);
   expect(since('redbeat', { nowMs: ago(20), beatStoppedSinceMs: ago(40) })).toBe(ago(40));
   expect(since('redbeat', { nowMs: ago(600), beatStoppedSinceMs: ago(600) })).toBe(nowMs);
+});
+
+test('a queue that stands still names the tasks in its slots, before it advises more slots', () => {
+  const rows = [held('pay', 300), held('pay', 60, depths(10, 40, 70, 100))].flatMap(derive);
+  expect(rows.map(({ kind }) => kind)).toEqual(['stalled-queue', 'growing-queue']);
+  for (const { text } of rows) expect(text).toMatch(/calls of pay hold all slots.*terminate.*only slow, add workers/u);
+});
+
+test.each([
+  ['mail', 'mails'],
+  ['Reports', 'reports'],
+  ['high-priority', 'high_priority'],
+  ['shard-2', null],
+  ['db', null],
+  ['video', null],
+])('the consumed queue that resembles %s is %s', (name, similar) => {
+  expect(similarQueue(name, ['celery', 'mails', 'reports', 'high_priority', 'shard-1', 'io'])).toBe(similar);
+});
+
+test('dropped calls name their worker, and only those of a celeriac worker lead to the dead letters', () => {
+  const textOf = (worker: string) => derive(unrun(20, { ...DISCARDED, worker }))[0]?.text;
+  expect(textOf('a@h')).toMatch(/a@h did not have the task.*requeue its dead letters/u);
+  expect(textOf('py@h')).toMatch(/py@h did not have the task(?!.*dead letters).*again as new tasks/u);
+});
+
+test("a dead worker's row and its chord's row give the same step for a lost part", () => {
+  const steps = (...ids: string[]) =>
+    derive({
+      deaths: [{ ...death(10), tasks: ids.map((id) => ({ id, state: 'LOST' })) }],
+      hungChords: [{ groupId: 'g', sinceMs: ago(10), lostParts: [{ id: 'part', name: null }] }],
+    }).map(({ next }) => next?.toLowerCase());
+  const step = expect.stringContaining('revoke the lost parts, and send their whole chord again');
+  expect(steps('part')).toEqual([step, step]);
+  expect(steps('part').join()).not.toContain('run the lost tasks again');
+  expect(steps('part', 'other')).toEqual([step, step]);
+  expect(steps('part', 'other')[0]).toContain('run the lost tasks again');
 });

@@ -9,7 +9,7 @@ import { isoTime, NoInput, operation } from './operation.ts';
 
 /** The findings that concern tasks rather than the setup, with their next steps. */
 const NEXT_STEPS: Partial<Record<Condition['kind'], string>> = {
-  'abandoned-tasks': 'Start a worker, which requeues them',
+  'abandoned-tasks': 'Start a celeriac worker, which requeues them',
   'dead-letters': 'Check their reasons, and requeue or discard them',
 };
 

@@ -10,11 +10,15 @@ import { timeIn } from '../../base/message-times.ts';
 import type { Backlog, Consumer } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 import { awaitedTasks } from './awaited-tasks.ts';
-import { askConsumers, stateOf } from './consumers.ts';
+import { askConsumers, consumerOf } from './consumers.ts';
 import { readMovements, type Movement } from './flows.ts';
+import { servedQueues, similarQueue } from './similar-queue.ts';
 
-/** By queue: the delivery tags of its first messages, and since when they have been the first. */
-export type Fronts = Map<string, { readonly tags: readonly string[]; readonly sinceMs: number }>;
+/** By queue: the delivery tags of its first messages, since when they have been the first, and when it had a consumer. */
+export type Fronts = Map<
+  string,
+  { readonly tags: readonly string[]; readonly sinceMs: number } & Pick<Backlog, 'consumedAtMs'>
+>;
 
 const tagOf = ({ envelope }: Message): string => String(envelope.properties['delivery_tag']);
 const etaOf = (message: Message): number => timeIn(message, 'eta')?.getTime() ?? 0;
@@ -54,11 +58,12 @@ export async function readBacklogs(
     const due = heads.find((head) => etaOf(head) <= nowMs);
     const consumers = names.map((name): Consumer => {
       const task = due === undefined ? null : fleet.mayBePython(name) ? due.taskName : neededTask(due);
-      return { name, state: fleet.hasMailbox(name) ? stateOf(name, due, task, replies) : 'unknown' };
+      return fleet.hasMailbox(name) ? consumerOf(name, due, task, replies) : { name, state: 'unknown' };
     });
     const [known, tags, paused] = [fronts?.get(queue), heads.map(tagOf), pauses.get(queue)];
     const isSame = known !== undefined && known.tags.length > 0 === tags.length > 0 && remain(known.tags, heads);
-    fronts?.set(queue, { tags, sinceMs: isSame ? known.sinceMs : nowMs });
+    const consumedAtMs = names.length > 0 ? nowMs : known?.consumedAtMs;
+    fronts?.set(queue, { tags, sinceMs: isSame ? known.sinceMs : nowMs, consumedAtMs });
     // A worker that lacks the first task takes its own from behind it, so its starts say nothing about the front.
     const movement = consumers.some(({ state }) => state === 'unable') ? undefined : movements.get(queue);
     let times = timesOf(due, movement, fronts?.get(queue)?.sinceMs ?? Infinity, nowMs);
@@ -71,7 +76,9 @@ export async function readBacklogs(
       names.flatMap((name) => (replying.has(name) ? [[name, replies.registered.get(name)]] : [])),
     );
     return {
-      ...{ queue, queued, limited, consumers, isDue: due !== undefined, ...times },
+      ...{ queue, queued, limited, consumers, consumedAtMs, isDue: due !== undefined, ...times },
+      firstTask: due?.taskName ?? null,
+      similarQueue: names.length > 0 ? null : similarQueue(queue, await servedQueues(fleet)),
       hasOnlyPython: names.length > 0 && fleet.celeriacConsumersOf(queue).length === 0,
       pausedSinceMs: paused === undefined ? null : paused.since * 1000,
       depths: movements.get(queue)?.depths ?? [],

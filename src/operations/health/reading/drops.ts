@@ -1,17 +1,28 @@
 /** Collects the calls that a worker has taken, but not run. A deliberate revoke is not among them. */
 import type { TaskRecord } from '../../../features/history/record.ts';
+import type { WorkerProcess } from '../../../features/history/roster.ts';
 import type { Drop } from '../symptoms.ts';
 
 /** The event of an unregistered task has its name only in the error. */
 const NOT_REGISTERED = /^NotRegistered\((?:['"]([\w.:/-]{1,200})['"])?/u;
 
-export function dropsIn(tasks: Iterable<TaskRecord>): Drop[] {
+/** @param workers - in the order in which they came online */
+export function dropsIn(tasks: Iterable<TaskRecord>, workers: readonly WorkerProcess[] = []): Drop[] {
   const drops: Drop[] = [];
-  for (const { id, name = null, atMs, state, steps, revokeReason, exception = '' } of tasks) {
-    if (revokeReason === 'expired') drops.push({ id, name, atMs, reason: 'expired' });
+  for (const { id, name = null, atMs, state, steps, worker, revokeReason, exception = '' } of tasks) {
+    if (revokeReason === 'expired') drops.push({ id, name, atMs, worker, reason: 'expired' });
     if (state !== 'FAILURE' || steps.some((step) => step.state === 'STARTED' && step.isDerived !== true)) continue;
     const match = NOT_REGISTERED.exec(exception);
-    if (match !== null) drops.push({ id, name: match[1] ?? name, atMs, reason: 'unregistered' });
+    if (match === null) continue;
+    const namesakes = workers.filter((each) => each.name === worker);
+    const { language } = namesakes.findLast(({ fromMs }) => fromMs <= atMs) ?? namesakes[0] ?? {};
+    drops.push({
+      id,
+      name: match[1] ?? name,
+      atMs,
+      worker,
+      reason: language === 'python' ? 'discarded' : 'unregistered',
+    });
   }
   return drops.sort((a, b) => a.atMs - b.atMs);
 }

@@ -35,12 +35,12 @@ export function runsByName(
     if (name === undefined) continue;
     let type = byName.get(name);
     if (type === undefined) byName.set(name, (type = empty()));
-    const isReported =
-      (task.recordedAtMs ?? atMs) >= sinceMs &&
-      steps.some((step) => step.state === 'STARTED' && step.isDerived !== true);
+    // A failure before the first start was not a run, as with a dead letter that has been requeued since.
+    const start = steps.findIndex((step) => step.state === 'STARTED' && step.isDerived !== true);
+    const isReported = (task.recordedAtMs ?? atMs) >= sinceMs && start !== -1;
     if (state === 'STARTED') type.running.push({ id, sinceMs: atMs, worker: task.worker });
     if (task.parentId === undefined) type.arrivals.push(task.sentAtMs ?? steps[0]?.atMs ?? atMs);
-    for (const step of isReported ? steps : []) {
+    for (const step of isReported ? steps.slice(start) : []) {
       const outcome = OUTCOMES[step.state];
       if (outcome === undefined) continue;
       const seconds = outcome === 'succeeded' ? task.runtime : undefined;

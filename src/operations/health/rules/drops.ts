@@ -5,16 +5,15 @@ import type { Drop, Symptoms } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 import { MAX_LINKED, recentOf } from './tasks.ts';
 
-const REASONS = {
-  expired: {
-    cause: 'they have expired',
-    next: "compare their expiry with their wait in the queue, and the senders' clocks with the workers'",
-  },
-  unregistered: {
-    cause: 'their worker does not have the task',
-    next: 'deploy the task to all workers of its queue, or correct its name or route. Then check the dead letters',
-  },
-} as const;
+const MAX_WORKERS = 5;
+
+const DEPLOY = 'deploy the task to all workers of its queue, or correct its name or route';
+const RESEND = 'the task runs there now. Send the calls again as new tasks, unless that is done';
+const NEXT_STEPS: Readonly<Record<Drop['reason'], string>> = {
+  expired: "compare their expiry with their wait in the queue, and the senders' clocks with the workers'",
+  unregistered: `${DEPLOY}. Then requeue its dead letters`,
+  discarded: `${DEPLOY}. Then send the calls again as new tasks, because a Python worker keeps nothing of them`,
+};
 
 export function dropConditions({ drops = [], tasks = [], nowMs }: Symptoms): Condition[] {
   const byName = new Map<string | null, Drop[]>();
@@ -33,14 +32,30 @@ export function dropConditions({ drops = [], tasks = [], nowMs }: Symptoms): Con
     );
     const dropped = recent.filter((each) => 'reason' in each);
     const share = dropped.length / recent.length;
-    if (dropped.length < THRESHOLDS.minRuns || share < THRESHOLDS.minShare) return [];
-    if (last.atMs - first.atMs < THRESHOLDS.dropMs) return [];
-    const ids = own.filter(({ reason }) => reason === last.reason).map(({ id }) => id);
+    const isLasting = dropped.length >= THRESHOLDS.minRuns && last.atMs - first.atMs >= THRESHOLDS.dropMs;
+    // A discarded call is lost, and no dead letter reports it. So a single one counts.
+    const isLoss = dropped.some(({ reason }) => reason === 'discarded');
+    if (!isLoss && !(isLasting && share >= THRESHOLDS.minShare)) return [];
+    const reason = isLoss ? 'discarded' : last.reason;
+    const alike = own.filter((drop) => drop.reason === reason);
+    const ids = alike.map(({ id }) => id);
     const calls = taskCount(pluralize(Math.min(ids.length, MAX_LINKED), 'call'), ids.slice(-MAX_LINKED));
-    const { cause, next } = REASONS[last.reason];
-    return condition('dropped-task', share >= THRESHOLDS.criticalShare ? 'critical' : 'warning', {
+    const cause = reason === 'expired' ? 'they have expired' : lackOf(alike);
+    // Nothing shows whether the calls were sent again, so the row remains as a note once their workers have the task.
+    const ranAtMs = new Map(runs.map(({ worker, atMs }) => [worker, atMs]));
+    const isDeployed = isLoss && alike.every(({ worker, atMs }) => (ranAtMs.get(worker ?? '') ?? 0) > atMs);
+    const severity = isDeployed ? 'info' : isLasting && share >= THRESHOLDS.criticalShare ? 'critical' : 'warning';
+    const next = isDeployed ? RESEND : NEXT_STEPS[reason];
+    return condition('dropped-task', severity, {
       ...{ cost: 'loses', subject: name, sinceMs: first.atMs, affected: own.length, counts: [calls], next },
       summary: `${ids.length > MAX_LINKED ? 'Over ' : ''}${calls.text}${name === null ? '' : ` of ${name}`} did not run, because ${cause}`,
     });
   });
+}
+
+/** Names the workers that lack the task, the latest first. */
+function lackOf(drops: readonly Drop[]): string {
+  const names = [...new Set(drops.toReversed().map(({ worker }) => worker ?? 'a worker'))];
+  const named = `${names.slice(0, MAX_WORKERS).join(', ')}${names.length > MAX_WORKERS ? ' and others' : ''}`;
+  return `${named} did not have the task`;
 }

@@ -6,6 +6,7 @@ import type { Severity } from '../kinds.ts';
 import type { Backlog, Consumer, Symptoms } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 import { isNearlyFull } from './redis.ts';
+import { holdersOf, HUNG_REMEDY } from './slots.ts';
 
 /** Returns null if the rule does not apply. */
 type Rule = (backlog: Backlog, symptoms: Symptoms) => Condition[] | null;
@@ -16,12 +17,20 @@ const RULES: readonly Rule[] = [paused, unconsumed, awaiting, stalled, stranded,
 const MAX_TASKS = 20;
 const MAX_NAMES = 5;
 
+const BLOCKED_REMEDY =
+  "check whether a task blocks the worker's event loop. If that lasts, kill and restart the worker, and run such tasks in a prefork pool";
+
 export function queueConditions(symptoms: Symptoms): Condition[] {
   const all = (symptoms.backlogs ?? []).flatMap(
     (backlog) => RULES.reduce<Condition[] | null>((found, rule) => found ?? rule(backlog, symptoms), null) ?? [],
   );
   if (symptoms.hasWorkers !== false) return all;
-  const parts = ranked(all.filter(({ severity }) => severity !== 'info'));
+  // A worker would not help a paused queue.
+  const pauses = new Set(
+    symptoms.backlogs?.flatMap(({ queue, pausedSinceMs }) => (pausedSinceMs === null ? [] : queue)),
+  );
+  const isApart = ({ severity, subject }: Condition): boolean => severity === 'info' || pauses.has(subject ?? '');
+  const parts = ranked(all.filter((each) => !isApart(each)));
   if (parts.length === 0 && expectsWorker(symptoms)) return all;
   const named = parts.slice(0, MAX_NAMES);
   const queues = named.map(({ counts, subject }) => `${counts?.[0]?.text} in queue "${subject}"`);
@@ -33,30 +42,43 @@ export function queueConditions(symptoms: Symptoms): Condition[] {
     summary: `No worker replies, so no task runs${queues.length === 0 ? '' : ` (${queues.join(', ')})`}`,
     next: 'start one, or check whether its event loop is blocked',
   });
-  return [merged, ...all.filter(({ severity }) => severity === 'info')];
+  return [merged, ...all.filter(isApart)];
 }
 
-function paused(backlog: Backlog): Condition[] | null {
+function paused(backlog: Backlog, { nowMs }: Symptoms): Condition[] | null {
   if (backlog.pausedSinceMs === null) return null;
+  const isGrowing = nowMs - backlog.pausedSinceMs >= THRESHOLDS.pausedGrowthMs && hasGrownInPause(backlog, nowMs);
   return [
-    condition('unconsumed-queue', 'info', {
-      ...about(backlog, 'which is paused'),
+    condition('unconsumed-queue', isGrowing ? 'warning' : 'info', {
+      ...about(backlog, `which is paused${isGrowing ? ' and keeps growing' : ''}`),
       sinceMs: backlog.pausedSinceMs,
-      next: 'resume the queue',
+      next: `resume the queue${isGrowing ? ', or stop its senders' : ''}`,
       fix: `resume it with celeriac queues resume ${backlog.queue}`,
     }),
   ];
 }
 
+function hasGrownInPause({ queued, limited, depths }: Backlog, nowMs: number): boolean {
+  const depthBefore = (thirds: number): number =>
+    depths.find(({ atMs }) => nowMs - atMs <= (thirds * THRESHOLDS.pausedGrowthMs) / 3)?.depth ?? Infinity;
+  const [first, second, third, now] = [depthBefore(3), depthBefore(2), depthBefore(1), queued + limited];
+  return first < second && second < third && third < now && now - first >= THRESHOLDS.minGrowth;
+}
+
 function unconsumed(backlog: Backlog, symptoms: Symptoms): Condition[] | null {
-  if (backlog.consumers.length > 0) return null;
+  if (backlog.consumers.length > 0 || hasMissedReply(backlog, symptoms)) return null;
   const severity = severityWithoutWorker(backlog, backlog.queued + backlog.limited, symptoms);
   if (severity === null) return null;
+  const { queue, similarQueue: similar } = backlog;
+  const ifMistaken = similar == null ? '' : `. If "${similar}" was meant, also correct the sender's queue or route`;
   return [
     condition('unconsumed-queue', severity, {
-      ...about(backlog, 'which no worker consumes'),
-      next: 'start a worker for this queue',
-      fix: `start one with -Q ${backlog.queue}`,
+      ...about(
+        backlog,
+        `which no worker consumes${similar == null ? '' : ` (the similar queue "${similar}" has one)`}`,
+      ),
+      next: `start a worker for this queue${ifMistaken}`,
+      fix: `start one with -Q ${queue}${ifMistaken}`,
     }),
   ];
 }
@@ -107,8 +129,10 @@ function stalled(backlog: Backlog, { nowMs, servers = [] }: Symptoms): Condition
     return stall('critical', `although slots are free on ${free}`, "check the worker's log, and restart it");
   const stillMs = namesOf('free', 'limited') === '' ? nowMs - (stillSinceMs ?? nowMs) : 0;
   if (silent !== '' && busy === '' && stillMs >= THRESHOLDS.stallMs)
-    return stall('critical', `with no reply from ${silent}`, "check whether a task blocks the worker's event loop");
+    return stall('critical', `with no reply from ${silent}`, BLOCKED_REMEDY);
   if (busy === '' || stillMs < THRESHOLDS.busyMs) return null;
+  const held = heldSlots(backlog, nowMs);
+  if (held !== null) return stall('warning', `${held.cause} on ${busy}`, held.next);
   const next = withCommand('add workers, or look for running tasks that hang', 'celeriac inspect active');
   return stall('warning', `with no slot known to be free on ${busy}`, next);
 }
@@ -136,8 +160,33 @@ function growing(backlog: Backlog, { nowMs }: Symptoms): Condition[] | null {
   }
   if (intervals < THRESHOLDS.growthIntervals) return null;
   const isLimited = limited > queued || backlog.consumers.some(({ state }) => state === 'limited');
-  const next = `${isLimited ? 'raise the limit that they wait for' : 'add workers or slots'}, or send fewer tasks`;
-  return [condition('growing-queue', 'warning', { ...about(backlog, 'which keeps growing'), sinceMs, next })];
+  const held = heldSlots(backlog, nowMs);
+  const remedy = isLimited ? 'raise the limit that they wait for' : 'add workers or slots';
+  const details = about(backlog, `which keeps growing${held === null ? '' : ` ${held.cause}`}`);
+  return [
+    condition('growing-queue', 'warning', {
+      ...details,
+      sinceMs,
+      next: held?.next ?? `${remedy}, or send fewer tasks`,
+    }),
+  ];
+}
+
+/** Names the tasks that hold all slots of a queue that stands still. Further slots would not last if these hang. */
+function heldSlots(backlog: Backlog, nowMs: number): { cause: string; next: string } | null {
+  const names = [...new Set(holdersOf(backlog, nowMs).map(({ task }) => task))].sort();
+  if (names.length === 0) return null;
+  const others = names.length > MAX_NAMES ? ' and others' : '';
+  return {
+    cause: `while calls of ${names.slice(0, MAX_NAMES).join(', ')}${others} hold all slots`,
+    next: `if those calls hang, ${HUNG_REMEDY}. If they are only slow, add workers or slots`,
+  };
+}
+
+/** A Python worker is known only by its replies. It can miss one under load, such as while it replaces its processes. */
+function hasMissedReply({ consumedAtMs }: Backlog, { absentWorkers = [], nowMs }: Symptoms): boolean {
+  const isSilent = absentWorkers.some(({ status, hasReplied }) => status === 'online' && hasReplied !== true);
+  return isSilent && nowMs - (consumedAtMs ?? 0) < THRESHOLDS.stallMs;
 }
 
 /** Returns null while a worker may be about to take the tasks. */

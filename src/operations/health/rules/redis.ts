@@ -5,7 +5,7 @@ import type { Backlog, ServerSymptoms, Symptoms } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 
 const REMEDIES: Readonly<Record<string, string>> = {
-  MISCONF: 'free up its disk, to which it could not write',
+  MISCONF: 'free up its disk, to which it could not write. It accepts writes again after its next successful save',
   NOREPLICAS: 'reconnect its replicas, or lower min-replicas-to-write',
   READONLY: 'connect to the master, or through Sentinel',
 };

@@ -3,6 +3,7 @@ import { pluralize } from '../../../util/values/pluralize.ts';
 import { condition, extentOf, ranked, taskCount, type Condition } from '../condition.ts';
 import type { Run, Symptoms, TaskSymptoms, Usual } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
+import { blockingRuns, HUNG_REMEDY } from './slots.ts';
 
 /** Without statistics, only the oldest runs count as usual, so that a lasting incident does not. */
 const OLDEST_RUNS = { min: 20, share: 0.1 };
@@ -13,14 +14,15 @@ interface Compared extends TaskSymptoms {
   readonly nowMs: number;
 }
 
-export function taskConditions({ tasks = [], servers = [], nowMs }: Symptoms): Condition[] {
+export function taskConditions(system: Symptoms): Condition[] {
+  const { tasks = [], servers = [], nowMs } = system;
+  const blocking = blockingRuns(system);
   // A task that has returned seems to hang while its result cannot be stored.
   const isRefusing = servers.some(({ refusal }) => refusal !== null);
   const all = tasks.flatMap((symptoms) => {
     const task = compared(symptoms, nowMs);
-    return (
-      failingWorker(task) ?? failing(task) ?? retrying(task) ?? (isRefusing ? null : hanging(task)) ?? slow(task) ?? []
-    );
+    const hang = isRefusing ? null : hanging(task, symptoms.usual, blocking);
+    return failingWorker(task) ?? failing(task) ?? retrying(task) ?? hang ?? slow(task) ?? [];
   });
   // A broken worker fails several types.
   const bySubject = new Map<string, Condition>();
@@ -101,20 +103,35 @@ function retrying(task: Compared): Condition | null {
   });
 }
 
-function hanging({ name, running, runs, nowMs, ...task }: Compared): Condition | null {
+/**
+ * A type with too few runs may be meant to take long. It is an incident only if it keeps other tasks waiting.
+ * @param statistics - also if they have too few runs to be usual
+ */
+function hanging(task: Compared, statistics: Usual | null, blocking: ReadonlySet<string>): Condition | null {
+  const { name, running, runs, nowMs } = task;
   const usual = task.usual ?? figuresOf(runs);
-  if (usual.p95 === null || usual.succeeded < THRESHOLDS.minRuns) return null;
-  const maxMs = Math.max(THRESHOLDS.hungMs, THRESHOLDS.hungFactor * usual.p95 * 1000);
+  const isKnown = usual.p95 !== null && usual.succeeded >= THRESHOLDS.minRuns;
+  const p95 = Math.max(usual.p95 ?? 0, isKnown ? 0 : (statistics?.p95 ?? 0));
+  const isBlocking = running.some(({ id }) => blocking.has(id));
+  const minMs = isKnown || isBlocking ? THRESHOLDS.hungMs : THRESHOLDS.staleMs;
+  const maxMs = Math.max(minMs, THRESHOLDS.hungFactor * p95 * 1000);
   const hung = running.filter(({ sinceMs }) => nowMs - sinceMs >= maxMs).sort((a, b) => a.sinceMs - b.sinceMs);
   if (hung[0] === undefined) return null;
   const ids = hung.slice(0, MAX_LINKED).map(({ id }) => id);
   const calls = taskCount(pluralize(ids.length, 'call'), ids);
   const { worker } = hung[0];
   const where = worker != null && hung.every((each) => each.worker === worker) ? ` on ${worker}` : '';
-  return condition('slow-task', 'warning', {
-    ...{ subject: name, sinceMs: hung[0].sinceMs, affected: hung.length, counts: [calls] },
-    summary: `Task ${name} usually ends within ${duration(usual.p95)}, but seems to hang in ${hung.length > ids.length ? 'over ' : ''}${calls.text}${where}`,
-    next: 'check the services that it calls, and give it a time limit',
+  const extent = { subject: name, sinceMs: hung[0].sinceMs, affected: hung.length, counts: [calls] };
+  const inCalls = `in ${hung.length > ids.length ? 'over ' : ''}${calls.text}${where}`;
+  if (isKnown) {
+    const summary = `Task ${name} usually ends within ${duration(p95)}, but seems to hang ${inCalls}`;
+    const next = `check the services that it calls. If its calls do not end, ${HUNG_REMEDY}`;
+    return condition('slow-task', 'warning', { ...extent, summary, next });
+  }
+  return condition('slow-task', isBlocking ? 'warning' : 'info', {
+    ...extent,
+    summary: `Task ${name} may hang ${inCalls}${isBlocking ? ', and other tasks get no slot' : ''}. Its usual run time is not known yet`,
+    next: `if its calls hang, ${HUNG_REMEDY}${isBlocking ? '. If it is meant to take this long, give it a queue and a worker of its own' : ''}`,
   });
 }
 

@@ -1,20 +1,27 @@
 /** The conditions of workers: deaths, the chords that they have broken, and missing events. */
 import { pluralize } from '../../../util/values/pluralize.ts';
 import { condition, extentOf, ranked, taskCount, type Condition, type Count } from '../condition.ts';
-import type { Death, HungChord, Symptoms } from '../symptoms.ts';
+import type { Death, HungChord, StrandedChord, Symptoms } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 
-const CHORD_REMEDY = 'revoke what was lost, send the chord again, and consider acks_late';
+const CHORD_REMEDY = 'revoke the lost parts, and send their whole chord again';
+const TASK_REMEDY = 'run the lost tasks again or revoke them';
+const PREVENTION = 'With task_acks_late, a task survives its worker';
 
-export function workerConditions({ deaths = [], hungChords = [], withoutEvents = [], nowMs }: Symptoms): Condition[] {
+export function workerConditions(symptoms: Symptoms): Condition[] {
+  const { deaths = [], hungChords = [], strandedChords = [], withoutEvents = [], nowMs } = symptoms;
+  const parts = new Set(hungChords.flatMap(({ lostParts }) => lostParts.map(({ id }) => id)));
   const deathsOf = (name: string): Death[] => deaths.filter((death) => death.name === name);
-  const lost = ranked([...new Set(deaths.map(({ name }) => name))].flatMap((name) => died(deathsOf(name), nowMs)));
+  const lost = ranked(
+    [...new Set(deaths.map(({ name }) => name))].flatMap((name) => died(deathsOf(name), parts, nowMs)),
+  );
   const chords = hungChords.map(hung);
   return [
     ...lost.slice(0, THRESHOLDS.maxLost),
     ...moreWorkers(lost.slice(THRESHOLDS.maxLost)),
     ...chords.slice(0, THRESHOLDS.maxChords),
     ...moreChords(chords.slice(THRESHOLDS.maxChords)),
+    ...stranded(strandedChords, nowMs),
     ...withoutEvents.map((subject) =>
       condition('no-events', 'info', {
         cost: 'surprises',
@@ -27,8 +34,11 @@ export function workerConditions({ deaths = [], hungChords = [], withoutEvents =
   ];
 }
 
-/** Reports the deaths of one name, unless the worker is back to stay and all that it had is known to have gone on. */
-function died(deaths: readonly Death[], nowMs: number): Condition[] {
+/**
+ * Reports the deaths of one name, unless the worker is back to stay and all that it had is known to have gone on.
+ * @param parts - the lost tasks for which a chord waits
+ */
+function died(deaths: readonly Death[], parts: ReadonlySet<string>, nowMs: number): Condition[] {
   const [{ name, isBack, sinceMs }] = deaths as [Death];
   const tasks = deaths.flatMap((death) => death.tasks);
   const idsIn = (...states: string[]): string[] => [
@@ -47,11 +57,21 @@ function died(deaths: readonly Death[], nowMs: number): Condition[] {
     summary: `Worker ${name} died${deaths.length > 1 ? ` ${times.text}` : ''}${lost.length > 0 ? `, and ${harm.text}` : ''}. It was last seen at ${new Date(sinceMs).toISOString()}`,
   };
   if (keepsDying) {
-    const next = 'check its log and its memory limit, and whether one task ran each time';
+    const next =
+      'check its log and its memory limit, and whether one task ran each time. Once it is fixed, dismiss its deaths';
     return [condition('crashing-worker', 'critical', { ...details, next })];
   }
-  const next = lost.length === 0 ? 'check its log and its tasks' : 'send what was lost again, and consider acks_late';
+  const next =
+    lost.length === 0
+      ? `check its log and its tasks. Then ${isBack ? '' : 'start it again, or '}dismiss it`
+      : `${remedyFor(lost, parts)}. ${PREVENTION}`;
   return [condition('lost-worker', affected + recent.length > 0 ? 'warning' : 'info', { ...details, next })];
+}
+
+/** A part that runs again cannot complete its chord, so it needs the step that the chord's own row gives. */
+function remedyFor(lost: readonly string[], parts: ReadonlySet<string>): string {
+  if (lost.every((id) => parts.has(id))) return CHORD_REMEDY;
+  return lost.some((id) => parts.has(id)) ? `for chords, ${CHORD_REMEDY}. Otherwise ${TASK_REMEDY}` : TASK_REMEDY;
 }
 
 function moreWorkers(rest: readonly Condition[]): Condition[] {
@@ -79,4 +99,20 @@ function moreChords(rest: readonly Condition[]): Condition[] {
   const more = taskCount(pluralize(ids.length, 'more chord'), ids);
   const details = { ...extentOf(rest), counts: [more], summary: `${more.text} cannot finish`, next: CHORD_REMEDY };
   return rest.length === 0 ? [] : [condition('hung-chord', 'warning', { ...details, cost: 'loses' })];
+}
+
+/** No action can end such a chord, so it is an incident only for as long as its discarded call can be one. */
+function stranded(chords: readonly StrandedChord[], nowMs: number): Condition[] {
+  const latest = chords.toSorted((a, b) => b.drop.atMs - a.drop.atMs);
+  return latest.slice(0, THRESHOLDS.maxChords).map(({ groupId, missing, drop }, at) => {
+    const hasMore = at === THRESHOLDS.maxChords - 1 && latest.length > THRESHOLDS.maxChords;
+    const [parts, calls] =
+      missing === 1 ? ['a part', 'That is probably a call'] : ['parts', 'Those are probably calls'];
+    const cause = `${calls} of ${drop.name ?? 'a task'} that ${drop.worker} discarded as unknown`;
+    return condition('hung-chord', nowMs - drop.atMs > THRESHOLDS.staleMs ? 'info' : 'warning', {
+      ...{ cost: 'loses', subject: groupId, sinceMs: drop.atMs, affected: missing },
+      summary: `Chord ${groupId} waits for ${parts} that no queue or worker has. ${cause}${hasMore ? '. Further chords are not listed' : ''}`,
+      next: 'deploy the task to all workers of its queue, and send the whole chord again',
+    });
+  });
 }
