@@ -1,6 +1,6 @@
 /*
  * Demonstrates celeriac in one command on a fresh machine: installs what is missing into the checkout, starts Redis and
- * a worker, sends tasks from a Python Celery program, prints the results, runs a job over HTTP, and stops everything.
+ * a worker, sends tasks from Python and TypeScript, prints the results, runs a job over HTTP, and stops everything.
  *
  * Usage: npm run quickstart -- [--keep] [--install-redis]
  *   --keep            leaves Redis, the worker and the console running until Ctrl-C, to try things out
@@ -49,7 +49,7 @@ if (wantsHelp || options.size > 0) {
  * @returns {Promise<boolean>} whether every result was right
  */
 async function quickstart(lifetime) {
-  log.plain('celeriac quickstart: Redis, a Node worker, and a Python Celery program that sends it tasks\n');
+  log.plain('celeriac quickstart: Redis, a Node worker, and programs in Python and TypeScript that send it tasks\n');
   await ensureNodeModules({ log });
   await build({ log });
   const redis = await startRedis({ log, allowStandIn: true, install });
@@ -68,14 +68,32 @@ async function quickstart(lifetime) {
   }
 
   const isPython = !('missing' in python);
-  if (!isPython) log.step('python', `not available, so JavaScript sends: ${python.missing}`);
-  const celery = isPython ? `Python, celery ${python.versions.celery}` : 'JavaScript, celeriac as client';
-  process.stdout.write(`\n${celery}:\n`);
-  const producer = isPython ? 'scripts/python/producer.py' : 'examples/quickstart/producer.mjs';
-  const isCallRight = await runProducer(lifetime, isPython ? python.python : process.execPath, [inRoot(producer)], {
-    ...withoutCelerySettings(cleanPythonEnv()),
-    ...urls,
-  });
+  if (!isPython) log.step('python', `not available, so only TypeScript sends: ${python.missing}`);
+  const producers = [
+    ...(isPython
+      ? [
+          {
+            title: `Python, celery ${python.versions.celery}`,
+            command: python.python,
+            flags: [],
+            file: 'scripts/python/producer.py',
+          },
+        ]
+      : []),
+    {
+      title: 'TypeScript, celeriac',
+      command: process.execPath,
+      flags: ['--import', 'tsx'],
+      file: 'examples/quickstart/producer.ts',
+    },
+  ];
+  let isCallRight = true;
+  for (const { title, command, flags, file } of producers) {
+    if (lifetime.isStopping()) return false;
+    process.stdout.write(`\n${title}:\n`);
+    const env = { ...withoutCelerySettings(cleanPythonEnv()), ...urls };
+    if (!(await runProducer(lifetime, command, [...flags, inRoot(file)], env))) isCallRight = false;
+  }
   if (lifetime.isStopping()) return false;
   // The job demo is skipped on the in-memory Redis substitute, which is too slow for it.
   const api = redis.kind !== 'stand-in' && isCallRight ? await startManager(lifetime, jobEnvironment(urls)) : undefined;
@@ -85,7 +103,7 @@ async function quickstart(lifetime) {
   process.stdout.write(isRight ? '\nEvery result was right.\n' : '\nSomething was wrong.\n');
 
   if (!isRight) log.plain(`See ${worker.logPath}`);
-  log.plain(`\nWhat ran:    ${MODULE} (the tasks), ${producer} (the calls)`);
+  log.plain(`\nWhat ran:    ${MODULE} (the tasks), ${producers.map(({ file }) => file).join(' and ')} (the calls)`);
   if (redis.kind === 'url') {
     log.plain(
       `Left behind: the quickstart's keys in databases ${first} and ${second} of your server, which were empty`,
@@ -93,7 +111,10 @@ async function quickstart(lifetime) {
   }
   if (keep && api !== undefined) lifetime.defer(await keepBusy(api, urls));
   if (keep) await serve(worker, isPython ? python : undefined, urls, api);
-  else log.plain('Try more:    npm run quickstart -- --keep     What it is and can do: README.md');
+  else {
+    log.plain('Next:        npm run quickstart -- --keep    leaves it running, with the console in your browser');
+    log.plain('             docs/start/getting-started.md   starts a project of your own');
+  }
   return isRight;
 }
 

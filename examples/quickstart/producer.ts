@@ -1,26 +1,31 @@
 /*
- * Makes the same calls as scripts/python/producer.py from JavaScript. The quickstart runs it if Python is missing.
+ * Makes the same calls as scripts/python/producer.py from TypeScript.
  * Exits with 0 only if every result is correct.
  */
+import { TaskError } from 'celeriac';
 import { add, app, shout } from './tasks.mjs';
 
 const TIMEOUT_S = 30;
 let isAllRight = true;
 
-function show(call, outcome, isRight) {
+function show(call: string, outcome: string, isRight: boolean): void {
   console.log(`  ${call.padEnd(44)} ${outcome}${isRight ? '' : '   <- WRONG'}`);
   isAllRight &&= isRight;
 }
 
 try {
   const sum = await (await add.delay(2, 2)).get({ timeout: TIMEOUT_S });
-  show('await (await add.delay(2, 2)).get()', sum, sum === 4);
+  show('await (await add.delay(2, 2)).get()', String(sum), sum === 4);
 
   try {
     const text = await (await shout.delay(42)).get({ timeout: TIMEOUT_S });
     show('await (await shout.delay(42)).get()', `returned ${text}`, false);
   } catch (error) {
-    show('await (await shout.delay(42)).get()', `throws ${error.message}`, error.excType === 'TypeError');
+    show(
+      'await (await shout.delay(42)).get()',
+      `throws ${(error as Error).message}`,
+      error instanceof TaskError && error.excType === 'TypeError',
+    );
   }
 
   const sentAt = performance.now();
