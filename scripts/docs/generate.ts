@@ -8,6 +8,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { join } from 'node:path';
 import { apiDocuments } from './api-documents.ts';
 import { commandsDocument } from './commands-document.ts';
+import { llmsDocument } from './llms-document.ts';
 import { settingsDocument } from './settings-document.ts';
 import { taskOptionsDocument } from './task-options-document.ts';
 
@@ -25,6 +26,7 @@ if (!api.isValid) {
 }
 
 const pages = new Map([
+  ['llms.txt', llmsDocument(readFileSync(inRoot('docs/README.md'), 'utf8'))],
   ['docs/settings.md', settingsDocument()],
   ['docs/reference/task-options.md', taskOptionsDocument()],
   ['docs/reference/commands.md', await commandsDocument()],

@@ -227,6 +227,8 @@ test('npm pack includes the built code and the docs, but no sources or tests', a
       'README.md',
       'CHANGELOG.md',
       'ARCHITECTURE.md',
+      'llms.txt',
+      'docs/README.md',
       'dist/index.js',
       'dist/index.d.ts',
       'dist/bom.cdx.json',

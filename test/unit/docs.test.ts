@@ -2,6 +2,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import { llmsDocument } from '../../scripts/docs/llms-document.ts';
 import { workerCommand } from '../../src/cli/commands/worker.ts';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { aclRule } from '../../src/broker/base/error-hints.ts';
@@ -70,10 +71,20 @@ describe.each(documents)('%s', (path) => {
   });
 });
 
-test('the README lists each page of the manual', () => {
+test('the index lists each page of the manual once', () => {
   const pages = filesBelow('docs', /^(start|write|run|reference)\/(?:[^/]+|api\/README)\.md$/);
   expect(pages.length).toBeGreaterThan(20);
-  expect(pages.filter((page) => !read('README.md').includes(`](${page})`))).toEqual([]);
+  const listed = [...read('docs/README.md').matchAll(/^- \[.+?\]\((.+?)\): /gm)].map(([, page = '']) =>
+    join('docs', page),
+  );
+  expect(pages.filter((page) => listed.filter((each) => each === page).length !== 1)).toEqual([]);
+});
+
+test('llms.txt is the index, with links that work from the root of the package', () => {
+  expect(read('llms.txt')).toBe(llmsDocument(read('docs/README.md')));
+  const targets = [...read('llms.txt').matchAll(/\]\((.+?)\)/g)].map(([, target = '']) => target);
+  expect(targets).toContain('docs/write/tasks.md');
+  expect(targets.filter((target) => !existsSync(join(root, target)))).toEqual([]);
 });
 
 test('no page runs celeriac by npx before it says how to install it, because npx would ask the registry', () => {
@@ -152,12 +163,12 @@ describe('docs/reference/redis-keys.md', () => {
   });
 });
 
-test('docs/run/monitoring.md has every metric, and no other', () => {
+test('docs/reference/metrics.md has every metric, and no other', () => {
   const source = read('src/worker/metrics/metrics.ts');
   const made = [
     ...source.matchAll(/(?:name: |#(?:counter|gauge|histogram|queueGauge)\(\s*)'((?:celery|redis)_\w+)'/g),
   ].map(([, name = '']) => name);
-  const listed = [...read('docs/run/monitoring.md').matchAll(/`((?:celery|redis)_\w+)(?:\{[\w,]+\})?`/g)].map(
+  const listed = [...read('docs/reference/metrics.md').matchAll(/`((?:celery|redis)_\w+)(?:\{[\w,]+\})?`/g)].map(
     ([, name = '']) => name,
   );
   expect(made.length).toBeGreaterThan(15);

@@ -20,7 +20,7 @@ test("the documented router splits jobs by type and percentage, keeps a resumed 
   const run = (program: string): Promise<unknown> =>
     python(
       { broker },
-      `from celery.result import AsyncResult\n${example('run/job-manager.md')}\ncelery_app = app\nrandom.seed(1)\n${program}`,
+      `from celery.result import AsyncResult\n${example('reference/python-job-managers.md')}\ncelery_app = app\nrandom.seed(1)\n${program}`,
     );
   const hosts = `
 def hosts(ids): return sorted({AsyncResult(id, app=app).get(timeout=60).split('@')[0] for id in ids})

@@ -32,7 +32,7 @@ beforeAll(async () => {
   const files = [
     copySample('write/nestjs.md', 'tasks.module.ts'),
     copySample('write/middleware.md', 'orders.ts'),
-    copySample('write/jobs.md', 'events.ts'),
+    copySample('reference/checkpoints.md', 'events.ts'),
   ];
   // The compiler options of Nest's project template.
   const program = ts.createProgram(files, {

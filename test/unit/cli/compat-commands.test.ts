@@ -1,4 +1,4 @@
-/** docs/reference/compat.md documents every command and option. The options of `worker` have their own table. */
+/** docs/reference/compat.md documents every command and Celery's options, and commands.md all options. */
 import { describe, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +7,9 @@ import { createProgram } from '../../../src/cli/program.ts';
 type Command = Awaited<ReturnType<typeof createProgram>>;
 const program = await createProgram();
 
-const compat = readFileSync(join(import.meta.dirname, '..', '..', '..', 'docs', 'reference', 'compat.md'), 'utf8');
+const read = (page: string): string =>
+  readFileSync(join(import.meta.dirname, '..', '..', '..', 'docs', 'reference', page), 'utf8');
+const [compat, reference] = [read('compat.md'), read('commands.md')];
 
 /** The cells of the table below a heading, a list for each row. */
 function rowsBelow(heading: string): string[][] {
@@ -36,15 +38,21 @@ describe('docs/reference/compat.md', () => {
     expect(commands.filter((name) => !told.includes(name))).toEqual([]);
   });
 
-  test('documents exactly the options that each command has', () => {
-    const told = new Map<string, string[]>();
-    for (const [names = '', ...options] of rowsBelow('### Options of the other commands')) {
-      const of = names === '(global)' ? [names] : quoted(names);
-      for (const name of of) told.set(name, [...(told.get(name) ?? []), ...options.flatMap(quoted)].toSorted());
-    }
-    const given = optionsOf(program).filter(([name, options]) => name !== 'worker' && options.length > 0);
-    expect(Object.fromEntries(told)).toEqual(
-      Object.fromEntries(given.map(([name, options]) => [name, options.toSorted()])),
+  test("lists only options of Celery that exist, and leaves each of celeriac's to the reference of commands", () => {
+    const given = new Map(optionsOf(program));
+    const told = rowsBelow('### Options of the other commands').flatMap(([names = '', ...options]) =>
+      (names === '(global)' ? [names] : quoted(names)).flatMap((name) =>
+        options.flatMap(quoted).map((option) => [name, option] as const),
+      ),
     );
+    expect(told.length).toBeGreaterThan(50);
+    expect(told.filter(([name, option]) => given.get(name)?.includes(option) !== true)).toEqual([]);
+    const sections = reference.split(/^#+ /m);
+    const undocumented = [...given].flatMap(([name, options]) => {
+      const title = name === '(global)' ? 'Global options\n' : `celeriac ${name}\n`;
+      const section = sections.find((text) => text.startsWith(title)) ?? '';
+      return options.filter((option) => !section.includes(option)).map((option) => `${name} ${option}`);
+    });
+    expect(undocumented).toEqual([]);
   });
 });
