@@ -241,7 +241,8 @@ function MeanTimes({ counts }: { counts: Counts }) {
     (step: string): Series['linkTo'] =>
     (interval) =>
       link('tasks', { step, ...interval });
-  if (useSteady([...waits, ...runTimes].every((value) => value === null))) return null;
+  const hasEnded = counts.minutes.some(({ succeeded, failed, retried }) => succeeded + failed + retried > 0);
+  if (useSteady(!hasEnded && waits.every((value) => value === null))) return null;
   return (
     <Card title="Mean wait and run time">
       <Chart
