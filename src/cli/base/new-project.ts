@@ -111,7 +111,7 @@ const GITIGNORE = `${[...IGNORED, '!.env.example'].join('\n')}\n`;
 /** Unlike Git, Docker matches a pattern in subfolders only if it begins with `**`. */
 const DOCKERIGNORE = `${['.git', ...IGNORED.map((pattern) => `**/${pattern}`)].join('\n')}\n`;
 
-/** `moduleResolution` repeats what `module` implies, because Next.js resolves `./tasks.js` to `tasks.ts` only then. */
+/** `moduleResolution` repeats what `module` implies, because Next.js resolves a `.js` import to its TypeScript source only then. */
 const TSCONFIG = `{
   "compilerOptions": {
     "target": "es2023",

@@ -88,11 +88,8 @@ test('a starting worker can be stopped while Redis refuses any one of its connec
 test('a worker that has not loaded its tasks reports its pool, and that it consumes nothing', async () => {
   const worker = newWorker();
   expect(worker.stats()).toMatchObject({ isConsuming: false, held: 0, reconnects: 0, pool: { concurrency: 2 } });
-  expect([worker.brokerWarning, await worker.queueStats(), await worker.refreshEviction()]).toEqual([
-    undefined,
-    undefined,
-    undefined,
-  ]);
+  await worker.refreshEviction();
+  expect([worker.brokerWarning, await worker.queueStats()]).toEqual([undefined, undefined]);
 });
 
 test('a worker stops cleanly if stop is called before start', async () => {

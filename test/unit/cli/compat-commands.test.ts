@@ -49,6 +49,7 @@ describe('docs/reference/compat.md', () => {
     expect(told.filter(([name, option]) => given.get(name)?.includes(option) !== true)).toEqual([]);
     const sections = reference.split(/^#+ /m);
     const undocumented = [...given].flatMap(([name, options]) => {
+      if (name === 'worker') return []; // docs.test.ts checks its own table
       const title = name === '(global)' ? 'Global options\n' : `celeriac ${name}\n`;
       const section = sections.find((text) => text.startsWith(title)) ?? '';
       return options.filter((option) => !section.includes(option)).map((option) => `${name} ${option}`);

@@ -50,7 +50,8 @@ test('options after the handler get the right order', () => {
     expect(() => define('t', handler, { maxRetries: 1 })).toThrow(
       'task "t": the options come before the handler: app.task(name, options, handler)',
     );
-  expect(() => app.controlCommand('c', (() => 1) as never, {} as never)).toThrow('the options come before the handler');
+  const command = app.controlCommand.bind(app) as (...args: unknown[]) => unknown;
+  expect(() => command('c', () => 1, {})).toThrow('the options come before the handler');
 });
 
 test('a TypeError that is unrelated to missing arguments or the bind option gets no hint', async () => {

@@ -1,14 +1,14 @@
 /** Snoozed and rescheduled tasks with the other features, on two workers. A reschedule ends each long snooze. */
 import { beforeAll, expect, test } from '@jest/globals';
-import { REQUEUE } from '../../../src/broker/holding/scripts.ts';
-import { LONG_EXPIRED } from '../../../src/broker/places/reschedule.ts';
-import { Celeriac, chord, JobManager, type SendOptions, type TaskContext } from '../../../src/index.ts';
-import { autoClose, useRedis } from '../../support/fixture.ts';
-import { keyOf, startJobApi } from '../../support/job-api.ts';
-import { calls, Proxy } from '../../support/proxy.ts';
-import { keepingLogger } from '../../support/quiet-logger.ts';
-import { until } from '../../support/until.ts';
-import { testWorker } from '../../support/worker.ts';
+import { REQUEUE } from '../../../../src/broker/holding/scripts.ts';
+import { LONG_EXPIRED } from '../../../../src/broker/places/reschedule.ts';
+import { Celeriac, chord, JobManager, type SendOptions, type TaskContext } from '../../../../src/index.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
+import { keyOf, startJobApi } from '../../../support/job-api.ts';
+import { calls, Proxy } from '../../../support/proxy.ts';
+import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { until } from '../../../support/until.ts';
+import { testWorker } from '../../../support/worker.ts';
 
 const redis = useRedis();
 const lines: string[] = [];
