@@ -63,6 +63,7 @@ test.each([
     const { worker, gate, result, logged } = await busyWorker({ pool, early: 'exits,last,once,removed' });
     await worker.kill(signal);
     await logged(`The app's ${signal} handlers run after the shutdown`);
+    await until('the shutdown to begin', () => notesOf(worker.pid).includes('shutting down'));
     gate.open();
     expect(await worker.ended).toBe(code);
     expect(await result.state()).toBe('SUCCESS');
