@@ -6,11 +6,10 @@ import { TaskError } from 'celeriac';
 import { add, app, shout } from './tasks.mjs';
 
 const TIMEOUT_S = 30;
-let isAllRight = true;
 
 function show(call: string, outcome: string, isRight: boolean): void {
   console.log(`  ${call.padEnd(44)} ${outcome}${isRight ? '' : '   <- WRONG'}`);
-  isAllRight &&= isRight;
+  if (!isRight) process.exitCode = 1;
 }
 
 try {
@@ -48,4 +47,3 @@ try {
 } finally {
   await app.close();
 }
-process.exitCode = isAllRight ? 0 : 1;
