@@ -60,7 +60,7 @@ export interface Composition extends GateOrder {
   readonly commands: CommandTable;
 }
 
-/** What a worker has from its creation on. */
+/** The components that exist before a worker starts. */
 export interface Setup {
   readonly app: CoreApp;
   readonly options: WorkerOptions;

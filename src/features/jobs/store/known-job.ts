@@ -1,4 +1,4 @@
-/** What a process has last read or written of a job. A transition compares it with Redis instead of reading first. */
+/** A job as this process last read or wrote it. A transition compares it with Redis instead of reading first. */
 import type { JobKeys } from './keys.ts';
 import { FIELD, readRecord, RECORD_FIELDS } from './record.ts';
 import { readMetas, type StoredJob } from './stored-job.ts';

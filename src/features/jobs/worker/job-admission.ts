@@ -82,7 +82,7 @@ const START_GRACE_MS = 2000;
 export class JobAdmission {
   readonly #ports: JobAdmissionPorts;
   readonly #waits: ReplyWaits;
-  /** What the first check has read or written of each job, for its start. */
+  /** The state of each job after the first check, kept for its start. */
   readonly #known = new WeakMap<Request, KnownJob>();
   /** The result of `complete` for the most recently received job. The next job's result waits for it. */
   #lastResult: Promise<unknown> = Promise.resolve();
