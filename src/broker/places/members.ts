@@ -39,6 +39,11 @@ export function mayBeAlive({ liveness }: Pick<Lease, 'liveness'>): boolean {
   return liveness !== 'dead';
 }
 
+/** Returns when an instance was created, on the clock of its process. Its id is a UUID of version 7, which starts with that time. */
+export function createdAtMs({ instance }: Pick<Lease, 'instance'>): number {
+  return Number.parseInt(instance.slice(0, 13).replace('-', ''), 16);
+}
+
 /** Parses a JSON array of names. Returns an empty array if the JSON is invalid. */
 function namesIn(json: string | null | undefined): string[] {
   try {

@@ -1,5 +1,5 @@
 /** Finds the workers that have or had a task, and whether they are alive. Liveness enters the evidence only here. */
-import { mayBeAlive } from '../../broker/places/members.ts';
+import { createdAtMs, mayBeAlive, type Member } from '../../broker/places/members.ts';
 import type { Found } from '../../broker/places/place.ts';
 import type { TaskRecord, TaskStep } from '../../features/history/record.ts';
 import { senderOf, type Departure, type WorkerProcess } from '../../features/history/roster.ts';
@@ -75,21 +75,25 @@ export function openRunOf(
     };
   // The process that has this name now came online after the run began.
   if (process === undefined && workers.some(({ name }) => name === worker)) return { ...run, status: 'gone' };
-  if (replied.has(worker))
-    return { ...run, status: process !== undefined && mayBeReplaced(process, workers) ? 'alive' : 'replies' };
   const leases = fleet.members.filter(({ node }) => node === worker);
+  const isNameAlive = replied.has(worker) || leases.some(mayBeAlive);
+  if (isNameAlive && process !== undefined && mayBeReplaced(process, workers, leases))
+    return { ...run, status: task?.state === 'LOST' ? 'lost' : 'alive' };
+  if (replied.has(worker)) return { ...run, status: 'replies' };
   if (leases.length > 0) return { ...run, status: leases.some(mayBeAlive) ? 'alive' : 'lost' };
   if (process !== undefined && Date.now() - process.lastSeenMs < FRESH_MS) return { ...run, status: 'alive' };
   return { ...run, status: fleet.hasMailbox(worker) ? 'silent' : 'gone' };
 }
 
 /** True if the process has not been seen since another with its name started. A reply does not say which one sent it. */
-function mayBeReplaced({ name, fromMs, lastSeenMs }: WorkerProcess, all: readonly WorkerProcess[]): boolean {
-  return (
-    Date.now() - lastSeenMs < FRESH_MS &&
-    all.some(
-      (other) => other.name === name && other.fromMs > fromMs && (other.startedMs ?? other.lastSeenMs) > lastSeenMs,
-    )
+function mayBeReplaced(process: WorkerProcess, all: readonly WorkerProcess[], leases: readonly Member[]): boolean {
+  const { name, language, fromMs, lastSeenMs } = process;
+  if (Date.now() - lastSeenMs >= FRESH_MS) return false;
+  // A successor has its lease before the roster lists it.
+  if (language === 'node' && !leases.some((lease) => mayBeAlive(lease) && createdAtMs(lease) <= lastSeenMs))
+    return true;
+  return all.some(
+    (other) => other.name === name && other.fromMs > fromMs && (other.startedMs ?? other.lastSeenMs) > lastSeenMs,
   );
 }
 
