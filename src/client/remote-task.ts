@@ -18,8 +18,8 @@ export interface RemoteTaskApp extends CanvasApp {
 }
 
 /**
- * A remote task that has required keyword-only parameters, such as Python's `def score(*, event_id)`. It has only the
- * methods that can pass them. Any `RemoteTask` with the same type arguments can be assigned to it.
+ * A remote task that has required keyword-only parameters, such as Python's `def score(*, event_id)`. Only the methods
+ * that can pass them are callable. Any `RemoteTask` with the same type arguments can be assigned to it.
  */
 export interface RemoteKeywordTask<Args extends readonly unknown[], Result, Kwargs extends AnyKwargs> {
   /** The name under which the workers have registered the task. */
@@ -32,6 +32,13 @@ export interface RemoteKeywordTask<Args extends readonly unknown[], Result, Kwar
   signature(
     options: TaskSignatureOptions<Args, Kwargs> & { readonly kwargs: Kwargs },
   ): ReturnType<RemoteTask<Args, Result, Kwargs>['signature']>;
+  // No handle matches the `this` of these methods, so the compiler rejects each call and prints the advice.
+  /** Cannot pass keyword arguments. Use `applyAsync({ kwargs })`. */
+  delay?(this: 'This task is sent with applyAsync({ kwargs })', ...args: never): ReturnType<this['applyAsync']>;
+  /** Cannot pass keyword arguments. Use `signature({ kwargs })`. */
+  s?(this: 'This task takes signature({ kwargs }), or is sent with applyAsync({ kwargs })', ...args: never): unknown;
+  /** Cannot pass keyword arguments. Use `signature({ kwargs, immutable: true })`. */
+  si?(this: 'This task takes signature({ kwargs }), or is sent with applyAsync({ kwargs })', ...args: never): unknown;
 }
 
 /**

@@ -22,35 +22,12 @@ export type ClientArgs<Args extends readonly unknown[]> = {
   [Index in keyof Args]: object extends Pick<Args, Index> ? Args[Index] : Exclude<Args[Index], undefined>;
 };
 
-/**
- * The methods that would send a schema's input as a positional argument. No handle
- * matches their `this`, so the compiler rejects each call and prints the advice.
- */
-// oxlint-disable-next-line typescript/consistent-type-definitions -- users' declarations can inline a type, but not an interface
-type RefusedCalls<Result> = {
-  /** Not for a task with a schema. Use `applyAsync({ kwargs })`. */
-  delay(
-    this: 'A task with a schema is sent with applyAsync({ kwargs })',
-    ...args: never[]
-  ): ReturnType<RemoteTask<[], Result>['delay']>;
-  /** Not for a task with a schema. Use `signature({ kwargs })`. */
-  s(
-    this: 'A task with a schema takes signature({ kwargs }), or is sent with applyAsync({ kwargs })',
-    ...args: never[]
-  ): ReturnType<RemoteTask<[], Result>['si']>;
-  /** Not for a task with a schema. Use `signature({ kwargs, immutable: true })`. */
-  si(
-    this: 'A task with a schema takes signature({ kwargs, immutable: true }), or is sent with applyAsync({ kwargs })',
-    ...args: never[]
-  ): ReturnType<RemoteTask<[], Result>['si']>;
-};
-
 /** The handle that a client returns for a task. A task with a schema takes its input as `kwargs`. */
 export type ClientHandle<Of> =
   Of extends Task<infer Args, infer Result, infer Kwargs>
     ? [string, AnyKwargs] extends [keyof Kwargs, Required<Kwargs>]
       ? RemoteTask<ClientArgs<Args>, Result>
-      : RemoteKeywordTask<[], Result, Extract<Args[0], AnyKwargs>> & RefusedCalls<Result>
+      : RemoteKeywordTask<[], Result, Extract<Args[0], AnyKwargs>>
     : never;
 
 /** Returns the handle for a task of the catalog. The options apply to each call of that handle. */
