@@ -66,7 +66,8 @@ export class RevokeFeed {
   async taking<T>(take: () => Promise<T>, redis = this.#redis): Promise<T> {
     if (this.#listener === undefined) return take();
     const [connects, reloads] = [this.#connects, redis.scriptReloads];
-    const [taken, read] = await Promise.allSettled([take(), this.catchUp(redis)]);
+    const send = () => [take(), this.catchUp(redis)] as const;
+    const [taken, read] = await Promise.allSettled(redis.together?.(send) ?? send());
     if (taken.status === 'rejected') throw taken.reason;
     // A command that had to be sent again may have run after the read.
     if (read.status === 'rejected' || connects !== this.#connects || reloads !== redis.scriptReloads)

@@ -69,7 +69,7 @@ export interface RedisPort {
   /** Sends the commands in a MULTI/EXEC block, in one write. Rejects if any command fails. */
   transaction(commands: readonly RedisCommand[]): Promise<unknown[]>;
   /** Calls `send`, and puts the commands that it sends synchronously into one write. @internal */
-  together?(send: () => void): void;
+  together?<T>(send: () => T): T;
 
   on<E extends keyof RedisEvents>(event: E, listener: RedisEvents[E]): void;
   off<E extends keyof RedisEvents>(event: E, listener: RedisEvents[E]): void;

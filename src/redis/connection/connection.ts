@@ -138,8 +138,8 @@ class RedisConnection implements RedisPort {
     }
   }
 
-  together(send: () => void): void {
-    this.#corked(send);
+  together<T>(send: () => T): T {
+    return this.#corked(send);
   }
 
   on<E extends keyof RedisEvents>(event: E, listener: RedisEvents[E]): void {
