@@ -11,7 +11,7 @@ import { withUnlimitedRetries } from '../redis/base/options.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { evictionWarning, requireServer } from '../redis/connection/server-info.ts';
 import { openSubscriber } from '../redis/connection/subscriber.ts';
-import type { WaitListSource } from './base/waiting.ts';
+import type { MaintenanceCheck, WaitListSource } from './base/waiting.ts';
 import type { ChannelOptions } from './channel-options.ts';
 import { BackgroundRunner } from './background-runner.ts';
 import { logConnection } from './connection-log.ts';
@@ -116,7 +116,7 @@ export class Channel {
       queues: this.consumed,
       reconciler: this.reconciler,
       onRestored: () => this.poll(),
-      afterRecovery: (hasWaiting, hasSeenPython) => this.#maintainWaitLists(hasWaiting, hasSeenPython),
+      afterRecovery: (check) => this.#maintainWaitLists(check),
     });
     this.#fanout = this.#createFanout();
   }
@@ -390,10 +390,11 @@ export class Channel {
     this.#options.deliver(deliveries);
   }
 
-  async #maintainWaitLists(hasWaiting: boolean, hasSeenPython: boolean): Promise<void> {
-    await this.#numbering?.maintain(hasSeenPython);
-    if (this.waiting !== undefined) await this.waiting.maintain();
-    else if (hasWaiting) await this.#options.onWaiting?.();
+  async #maintainWaitLists(check: MaintenanceCheck): Promise<void> {
+    const isNeeded = this.waiting?.needsMaintenance(check) ?? true;
+    if (isNeeded || check.hasSeenPython) await this.#numbering?.maintain(check.hasSeenPython);
+    if (isNeeded) await this.waiting?.maintain();
+    if (this.waiting === undefined && check.hasWaiting) await this.#options.onWaiting?.();
   }
 
   #afterOutage(): void {

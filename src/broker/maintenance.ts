@@ -3,6 +3,7 @@
  * sweep, refreshing bindings and deleting expired keys. It also reconciles the worker's own records.
  */
 import type { RedisPort } from '../redis/base/port.ts';
+import type { MaintenanceCheck } from './base/waiting.ts';
 import type { ChannelOptions } from './channel-options.ts';
 import type { BackgroundRunner } from './background-runner.ts';
 import type { ConsumedQueues } from './consumed-queues.ts';
@@ -34,11 +35,8 @@ export interface MaintenanceDeps {
   readonly reconciler: Reconciler;
   /** Called after messages of dead workers, or messages past the visibility timeout, have been requeued. */
   readonly onRestored: () => void;
-  /**
-   * Called after each check for dead workers. `hasWaiting` is true if messages of a consumed queue are waiting for a
-   * limit.
-   */
-  readonly afterRecovery: (hasWaiting: boolean, hasSeenPython: boolean) => Promise<void>;
+  /** Called after each check for dead workers. */
+  readonly afterRecovery: (check: MaintenanceCheck) => Promise<void>;
 }
 
 export class Maintenance {
@@ -68,11 +66,8 @@ export class Maintenance {
 
   async #recover(): Promise<void> {
     const { redis, entries, membership, queues, places, onRestored, afterRecovery } = this.#parts;
-    const { hasExpired, hasPaused, hasWaiting, trimmed, totalTrimmed, hasSeenPython } = await CHECK_MAINTENANCE.run(
-      redis,
-      this.#options.keys,
-      queues.sources.consumed,
-    );
+    const check = await CHECK_MAINTENANCE.run(redis, this.#options.keys, queues.sources.consumed);
+    const { hasExpired, hasPaused, trimmed, totalTrimmed } = check;
     this.#hasPaused = hasPaused;
     if (trimmed > 0) this.#logTrimmed(trimmed, totalTrimmed);
     const recovery = new Recovery({
@@ -83,7 +78,7 @@ export class Maintenance {
       requeueParked: (queue) => places.requeue('parked', queue),
     });
     if (hasExpired && (await recovery.run()) > 0) onRestored();
-    if (Leases.of(redis).areTrusted()) await afterRecovery(hasWaiting, hasSeenPython);
+    if (Leases.of(redis).areTrusted()) await afterRecovery(check);
   }
 
   #logTrimmed(count: number, total: number): void {

@@ -53,8 +53,18 @@ export interface WaitListSource {
   giveUpPermit(holder: { permit: string | null }): Promise<void>;
   /** Searches these queues' lists for the messages that have a permit reserved, so that waiting ones cannot start. */
   findAwaited?(queues: readonly string[]): Promise<readonly AwaitedMessage[]>;
-  /** Performs periodic maintenance of the limits. Called after each check for dead workers. */
+  /** Called after each check for dead workers. Returns false if the limits are unused, so that `maintain` can wait. */
+  needsMaintenance(check: MaintenanceCheck): boolean;
+  /** Performs periodic maintenance of the limits. */
   maintain(): Promise<void>;
+}
+
+export interface MaintenanceCheck {
+  /** True if messages of a consumed queue wait for a limit. */
+  readonly hasWaiting: boolean;
+  /** True if a worker's lease has expired. */
+  readonly hasExpired: boolean;
+  readonly hasSeenPython: boolean;
 }
 
 export interface StartedEntry {

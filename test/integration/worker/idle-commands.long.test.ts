@@ -54,8 +54,10 @@ async function countIdleMinute(options: TaskOptions): Promise<typeof BOUNDS> {
   return counts;
 }
 
-test("an idle worker sends at most twice Python's commands, also if it peeks at its lists for a unique task", async () => {
-  for (const counts of await Promise.all([countIdleMinute({}), countIdleMinute({ unique: {} })]))
+test("an idle worker sends at most twice Python's commands, also with a unique, limited or ordered task", async () => {
+  const ordered = { job: true, acksLate: true, limits: { concurrency: 1, keepOrder: true } };
+  const kinds = [{}, { unique: {} }, { limits: { rate: '5/s' } }, ordered];
+  for (const counts of await Promise.all(kinds.map(countIdleMinute)))
     expect(KINDS.filter((kind) => counts[kind] > BOUNDS[kind]).map((kind) => `${kind}: ${counts[kind]}`)).toEqual([]);
 }, 400_000);
 

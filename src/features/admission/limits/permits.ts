@@ -10,6 +10,7 @@ import type { IdempotentCalls } from '../../../broker/holding/idempotent-calls.t
 import type { PlaceSettings } from '../../../broker/places/place.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { Coalescer } from '../../../util/async/coalescer.ts';
+import type { Idleness } from './idleness.ts';
 import { abandonedPermits, type JobLookup } from './retained-permits.ts';
 import {
   PERMIT_COVERS,
@@ -28,6 +29,7 @@ export interface PermitsOptions {
   readonly calls: IdempotentCalls;
   readonly channel: Pick<Channel, 'instance' | 'queues'>;
   readonly currentJob: JobLookup;
+  readonly idleness: Idleness;
   /**
    * Called when released permits may let waiting messages of these queues start. The queue names are escaped as in
    * Redis keys.
@@ -72,6 +74,11 @@ export class Permits implements OwnedResources {
   /** Records that a task in this worker uses this permit (a share of its limits, already acquired in Redis). */
   add(permit: string): void {
     if (permit !== '') this.#inUse.add(permit);
+    this.#options.idleness.end();
+  }
+
+  get areInUse(): boolean {
+    return this.#inUse.size > 0;
   }
 
   /** Returns true if the permit counts against each of these limit keys that restricts anything. */
@@ -160,9 +167,11 @@ export class Permits implements OwnedResources {
     return this.#inUse;
   }
 
-  async recorded(instance: string): Promise<string[]> {
-    const { redis, settings } = this.#options;
+  async recorded(instance: string, expected: readonly string[]): Promise<string[]> {
+    const { redis, settings, idleness } = this.#options;
+    if (idleness.skipsMaintenance && expected.length === 0) return [];
     const names = (await redis.command('HKEYS', admissionKeys.permits(settings.keys, instance))) as string[];
+    if (names.length > 0) idleness.end();
     return names.map((name) => permitId(instance, name));
   }
 

@@ -7,7 +7,7 @@
  */
 import { priorityStep } from '../../../broker/base/priorities.ts';
 import type { Channel } from '../../../broker/channel.ts';
-import type { AwaitedMessage, StartedEntry, WaitListSource } from '../../../broker/base/waiting.ts';
+import type { AwaitedMessage, MaintenanceCheck, StartedEntry, WaitListSource } from '../../../broker/base/waiting.ts';
 import { IdempotentCalls } from '../../../broker/holding/idempotent-calls.ts';
 import type { Delivery } from '../../../broker/holding/delivery.ts';
 import { pythonConsumers } from '../../../broker/places/python-consumers.ts';
@@ -15,6 +15,7 @@ import type { Logger } from '../../../log.ts';
 import type { SubscriberPort } from '../../../redis/base/port.ts';
 import { Coalescer } from '../../../util/async/coalescer.ts';
 import { sleep } from '../../../util/async/sleep.ts';
+import { Idleness } from './idleness.ts';
 import { restoreLimits, type LimitConfig } from './limit-config.ts';
 import {
   ADMIT,
@@ -29,7 +30,7 @@ import { refundUnused, type TokenSource } from './tokens.ts';
 import { admissionKeys } from '../keys.ts';
 import { awaitedMessages } from './retained-permits.ts';
 
-export interface WaitListsOptions extends Omit<PermitsOptions, 'calls' | 'opened' | 'requestPoll'> {
+export interface WaitListsOptions extends Omit<PermitsOptions, 'calls' | 'idleness' | 'opened' | 'requestPoll'> {
   readonly subscriber: SubscriberPort;
   readonly logger: Logger;
   readonly channel: Pick<Channel, 'instance' | 'queues' | 'poll' | 'checkUnsorted'>;
@@ -96,6 +97,7 @@ export class WaitLists implements WaitListSource {
   readonly #options: WaitListsOptions;
   readonly #calls: IdempotentCalls;
   readonly #closed = new AbortController();
+  readonly #idleness = new Idleness();
   readonly #admissions = new Coalescer<Admission>(MAX_CHUNK, (chunk) => this.#admitAll(chunk));
   /** Maps the name of each task that recently hit a limit to the time until which its messages are expected to wait. */
   readonly #limitedUntil = new Map<string, number>();
@@ -128,6 +130,7 @@ export class WaitLists implements WaitListSource {
     this.permits = new Permits({
       ...options,
       calls: this.#calls,
+      idleness: this.#idleness,
       opened: (names) => this.#opened(names),
       requestPoll: () => {
         const isWorthwhile = this.#hasWaiters && this.capacity > 0;
@@ -182,7 +185,9 @@ export class WaitLists implements WaitListSource {
   }
 
   async start(): Promise<void> {
-    const { subscriber, settings } = this.#options;
+    const { redis, subscriber, settings } = this.#options;
+    // Redis may have lost writes, and notifications may have been missed.
+    redis.on('ready', () => this.#idleness.end());
     subscriber.onMessage(() => this.poll());
     // Subscribe to the channel on which workers announce that a limit has free capacity. Wait only a limited time, so
     // that startup does not hang if Redis refuses the subscription. The worker then still finds messages that may
@@ -195,6 +200,9 @@ export class WaitLists implements WaitListSource {
 
   /** Checks in Redis whether a message's limits let it start. The result is passed to `admission.onResult`. */
   admit(admission: Admission): void {
+    // An error can be ignored, because the maintenance does the same from now on, and reports it.
+    if (this.#idleness.isIdle) this.#restoreLimits().catch(() => undefined);
+    this.#idleness.end();
     admission.delivery.isCheckingLimit = true;
     if (this.#fairQueues.has(admission.delivery.queue)) this.#fairPending += 1;
     else this.#admitting += 1;
@@ -275,13 +283,23 @@ export class WaitLists implements WaitListSource {
     this.#options.channel.poll();
   }
 
+  needsMaintenance({ hasWaiting, hasExpired, hasSeenPython }: MaintenanceCheck): boolean {
+    const [idleness, hasWork] = [this.#idleness, hasWaiting || hasExpired];
+    if (hasWork && idleness.isIdle) this.poll();
+    if (hasWork || this.#hasWaiters || this.permits.areInUse) idleness.end();
+    else idleness.countCheck();
+    // The check has shown that nothing waits, so it replaces the next poll.
+    if (idleness.isIdle && this.#dueAt > Date.now()) this.#dueAt = Date.now() + 1.5 * MAX_POLL_MS;
+    return !idleness.skipsMaintenance || (hasSeenPython && this.#options.fairQueues.length > 0);
+  }
+
   /**
    * Restores missing limit configs, frees the limit capacity that dead workers still use, and maintains the wait lists.
    * Called periodically, and when Redis may have lost its data.
    */
   async maintain(): Promise<void> {
-    const { redis, settings, channel, ended, shownQueues, limitConfigs } = this.#options;
-    if (limitConfigs !== undefined) await restoreLimits(redis, settings.keys, limitConfigs);
+    const { redis, settings, channel, ended, shownQueues } = this.#options;
+    await this.#restoreLimits();
     await this.permits.maintain();
     await this.#checkForPythonWorkers();
     for (const queue of channel.queues) {
@@ -313,6 +331,11 @@ export class WaitLists implements WaitListSource {
   destroy(): void {
     this.#closed.abort();
     this.#options.subscriber.destroy();
+  }
+
+  async #restoreLimits(): Promise<void> {
+    const { redis, settings, limitConfigs } = this.#options;
+    if (limitConfigs !== undefined) await restoreLimits(redis, settings.keys, limitConfigs);
   }
 
   #taskTable(): StartingWorker['tasks'] {

@@ -254,3 +254,30 @@ describe('keepOrder', () => {
     },
   );
 });
+
+describe('unused limits', () => {
+  const NOTHING = { hasWaiting: false, hasExpired: false, hasSeenPython: false };
+  const countMaintenances = (lines: WaitLists): number =>
+    Array.from({ length: 12 }).filter(() => lines.needsMaintenance(NOTHING)).length;
+
+  async function openIdle(): Promise<WaitLists> {
+    const lines = await open({}, { limitConfigs: new Map([['api', { concurrency: 1 }]]) });
+    await take(lines);
+    expect([countMaintenances(lines), countMaintenances(lines)]).toEqual([6, 1]);
+    return lines;
+  }
+
+  test.each(['hasWaiting', 'hasExpired'])('a check that reports %s causes a poll and a maintenance', async (flag) => {
+    const lines = await openIdle();
+    expect(lines.needsMaintenance({ ...NOTHING, [flag]: true })).toBe(true);
+    expect(lines.dueAt).toBe(0);
+  });
+
+  test('the first message restores a limit that Redis has lost, and a waiting one keeps up the maintenance', async () => {
+    const lines = await openIdle();
+    for (const field of ['first', 'second']) await stand(lines, redis, field, { limitKeys: ['api'] });
+    const started = await take(lines);
+    expect(started.map(({ field }) => field)).toEqual(['first']);
+    expect(countMaintenances(lines)).toBe(12);
+  });
+});
