@@ -1,6 +1,6 @@
 /**
  * Bounds the average rate of commands of a repeated read whose cost grows with the data, such as a scan of all keys. A
- * read runs at full speed, and is followed by a pause in proportion to its commands. docs/run/redis.md has the totals.
+ * read runs at full speed, and is followed by a pause in proportion to its commands. src/operations/README.md has the totals.
  */
 export interface Pace {
   readonly minPauseMs: number;

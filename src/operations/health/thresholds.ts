@@ -1,4 +1,4 @@
-/** The thresholds of all conditions. docs/run/monitoring.md repeats them for operators. */
+/** The thresholds of all conditions. docs/reference/metrics.md repeats them for operators. */
 import { NEAR_LIMIT } from '../../redis/memory/usage.ts';
 
 const MINUTE_MS = 60_000;

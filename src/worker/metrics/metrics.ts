@@ -1,6 +1,6 @@
 /**
  * The worker's Prometheus metrics. They use the same names as other Celery exporters where possible (see
- * docs/run/monitoring.md). Values are collected on each scrape. Between scrapes, only the counters in task-counters.ts
+ * docs/reference/metrics.md). Values are collected on each scrape. Between scrapes, only the counters in task-counters.ts
  * are updated.
  */
 import { collectDefaultMetrics, Counter, Gauge, Registry, type Metric } from 'prom-client';
