@@ -54,13 +54,12 @@ export interface ProgressValues {
 }
 
 /** @throws BackendError if there is no result backend. */
-export async function applyToProgress(
+export function applyToProgress(
   values: ProgressValues,
   address: ProgressAddress,
   action: ProgressAction,
 ): Promise<StoredProgress> {
-  if (values.progress === undefined) throw noStore();
-  return values.progress(address, action);
+  return values.progress?.(address, action) ?? Promise.reject(noStore());
 }
 
 export function noStore(): BackendError {

@@ -92,9 +92,10 @@ export class RedisKeyValue implements KeyValue {
 
   /** Runs a Redis operation with retries. `operation` receives a function that maps a key to its full name in Redis. */
   #run<T>(what: string, operation: (fullKey: (key: string) => string) => Promise<T>): Promise<T> {
-    return withRetries(what, this.#retryContext, async () => {
-      const prefix = this.#redis.clusterPrefix ?? (await clusterPrefixOf(this.#redis));
-      return operation((key) => inHashSlotOf(prefix, key));
+    const runWith = (prefix: string): Promise<T> => operation((key) => inHashSlotOf(prefix, key));
+    return withRetries(what, this.#retryContext, () => {
+      const { clusterPrefix = null } = this.#redis;
+      return clusterPrefix === null ? clusterPrefixOf(this.#redis).then(runWith) : runWith(clusterPrefix);
     });
   }
 }

@@ -9,7 +9,7 @@ import { globalSingleton } from '../../util/values/global-singleton.ts';
 const WRITES = Symbol.for('celeriac.writes');
 
 interface Guarded {
-  [WRITES]?: Set<Promise<void>> | 'closed';
+  [WRITES]?: Set<Promise<unknown>> | 'closed';
 }
 
 const hooksOf = globalSingleton('hookedRun', () => new AsyncLocalStorage<object>());
@@ -24,14 +24,14 @@ export function isInHook(run: object): boolean {
 }
 
 /** Calls `write`, unless the caller is late. */
-export async function guardWrite(run: object, write: () => Promise<void>): Promise<void> {
-  if (isLate(run)) return;
+export async function guardWrite<T>(run: object, write: () => Promise<T>): Promise<T | undefined> {
+  if (isLate(run)) return undefined;
   const writes = ((run as Guarded)[WRITES] ??= new Set());
   if (writes === 'closed') return write();
   const writing = write();
   writes.add(writing);
   try {
-    await writing;
+    return await writing;
   } finally {
     writes.delete(writing);
   }

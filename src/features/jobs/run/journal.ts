@@ -18,10 +18,11 @@ import type { LoopStore } from './item-loop.ts';
 export interface JournalPorts {
   readonly taskName: string;
   readonly progress: Progress;
-  readonly guard: (write: () => Promise<void>) => Promise<void>;
+  readonly guard: <T>(write: () => Promise<T>) => Promise<T | undefined>;
 }
 
-type Fields = Readonly<Record<string, string>>;
+/** The fields of one write. `#write` adds to them. */
+type Fields = Record<string, string>;
 
 export class Journal {
   readonly #ports: JournalPorts;
@@ -33,6 +34,7 @@ export class Journal {
   readonly #loops = new Map<string, Map<string, string>>();
   #stepCount = 0;
   #mayBePaused = false;
+  #emptyCheckpoint: string | undefined;
   #loading: Promise<void> | undefined;
 
   constructor(ports: JournalPorts) {
@@ -69,15 +71,17 @@ export class Journal {
   }
 
   /** Records a step's calls. A new call is a new attempt of the step. */
-  saveCalls(name: string, calls: readonly ChildCall[]): Promise<void> {
+  async saveCalls(name: string, calls: readonly ChildCall[]): Promise<void> {
     const known = this.#steps.get(name);
     const last = calls.at(-1);
     const fields = { [CALLS_PREFIX + name]: dumps(calls) };
     this.#calls.set(name, [...calls]);
-    if (known === undefined || last === undefined || last.id === known.step.taskId) return this.#write(fields, []);
-    const isNew = !last.isSent && known.step.taskId !== undefined;
-    const step = { ...known.step, taskId: last.id, attempts: known.step.attempts + (isNew ? 1 : 0) };
-    return this.#write({ ...fields, ...this.#setStep(step) }, []);
+    if (known !== undefined && last !== undefined && last.id !== known.step.taskId) {
+      const isNew = !last.isSent && known.step.taskId !== undefined;
+      const step = { ...known.step, taskId: last.id, attempts: known.step.attempts + (isNew ? 1 : 0) };
+      Object.assign(fields, this.#setStep(step));
+    }
+    await this.#write(fields, []);
   }
 
   /** Keeps the result of a step that this run has finished, for another start of the step around it. */
@@ -102,27 +106,30 @@ export class Journal {
    * called, in an exchange of its own, once that check has found a sign of one.
    */
   async startStep(step: JobStep, pausePoint: () => Promise<void>): Promise<void> {
-    if (!this.#mayBePaused && (await this.#tryWrite(this.#setStep(step), [], true))) return;
+    if (!this.#mayBePaused && (await this.#write(this.#setStep(step), [], true)) === true) return;
     this.#mayBePaused = true;
     await pausePoint();
     await this.saveStep(step);
   }
 
   /** Records a step. Its result atomically replaces the progress of its lists and cursors, which `loops` names. */
-  saveStep(step: JobStep, result?: string, loops: readonly string[] = []): Promise<void> {
-    const results = result === undefined ? {} : { [RESULT_PREFIX + step.name]: result };
-    if (result !== undefined) this.#calls.delete(step.name);
-    return this.#write({ ...this.#setStep(step), ...results }, loops);
+  saveStep(step: JobStep, result?: string, loops: readonly string[] = []): Promise<unknown> {
+    const fields = this.#setStep(step);
+    if (result !== undefined) {
+      fields[RESULT_PREFIX + step.name] = result;
+      this.#calls.delete(step.name);
+    }
+    return this.#write(fields, loops);
   }
 
   /** Returns the store of one list or cursor. */
   loop(path: string): LoopStore {
     const own = LOOP_PREFIX + path;
-    const saveWithResults: LoopStore['saveWithResults'] = (data, results) => {
+    const saveWithResults: LoopStore['saveWithResults'] = async (data, results) => {
       const fields = { [own]: dumps(data) };
       for (const [id, text] of Object.entries(results)) fields[`${own}\n${id}`] = text;
       for (const [field, text] of Object.entries(fields)) this.#fieldsOf(path).set(field, text);
-      return this.#write(fields, []);
+      await this.#write(fields, []);
     };
     return {
       load: () => this.load().then(() => loads(this.#fieldsOf(path).get(own) ?? 'null')),
@@ -135,12 +142,12 @@ export class Journal {
     };
   }
 
-  dropLoops(paths: readonly string[]): Promise<void> {
-    return this.#write({}, paths);
+  async dropLoops(paths: readonly string[]): Promise<void> {
+    await this.#write({}, paths);
   }
 
   /** Returns the field to write. */
-  #setStep(step: JobStep): Record<string, string> {
+  #setStep(step: JobStep): Fields {
     const field = this.#steps.get(step.name)?.field ?? `${STEP_PREFIX}${this.#stepCount++}`;
     this.#steps.set(step.name, { field, step });
     return { [field]: JSON.stringify(step) };
@@ -169,26 +176,14 @@ export class Journal {
     }
   }
 
-  async #write(fields: Fields, droppedLoops: readonly string[]): Promise<void> {
-    await this.#tryWrite(fields, droppedLoops, false);
-  }
-
-  /** Returns false if nothing was written. */
-  async #tryWrite(fields: Fields, droppedLoops: readonly string[], unlessPaused: boolean): Promise<boolean> {
+  /** Resolves to true if the fields were written. */
+  #write(fields: Fields, droppedLoops: readonly string[], unlessPaused = false): Promise<boolean | undefined> {
     const { progress, taskName, guard } = this.#ports;
     const drop = droppedLoops.flatMap((path) => [...this.#fieldsOf(path).keys()]);
     for (const path of droppedLoops) this.#loops.delete(path);
-    const options = {
-      keepsCheckpoint: true,
-      fields: { ...fields, [STEP_COUNT]: String(this.#stepCount) },
-      drop,
-      unlessPaused,
-    };
-    let isWritten = false;
-    await guard(async () => {
-      // Python's job managers resume only a job that has a checkpoint, so store an empty one if there is none.
-      isWritten = await progress.write(writeCheckpoint(taskName, null), options);
-    });
-    return isWritten;
+    fields[STEP_COUNT] = String(this.#stepCount);
+    // Python's job managers resume only a job that has a checkpoint, so store an empty one if there is none.
+    const checkpoint = (this.#emptyCheckpoint ??= writeCheckpoint(taskName, null));
+    return guard(() => progress.write(checkpoint, { keepsCheckpoint: true, fields, drop, unlessPaused }));
   }
 }

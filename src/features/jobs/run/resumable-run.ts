@@ -40,9 +40,8 @@ export class ResumableRun implements RunHooks {
     const keys = partsOf(task).runtime.jobKeys ?? STANDARD_KEYS;
     const { request, name } = task;
     const values = (): KeyValue | Promise<KeyValue> => task.values();
-    const guard = async (write: () => Promise<void>): Promise<void> => {
-      if (!this.#isReplaced) await guardWrite(task, write);
-    };
+    const guard = <T>(write: () => Promise<T>): Promise<T | undefined> =>
+      this.#isReplaced ? Promise.resolve(undefined) : guardWrite(task, write);
     const call = (): Promise<string> => this.#callHash;
     const progress = new Progress({ id: request.id, keys, values, call, isRun: true });
     // A direct call has no next run, and no worker that would delete its steps.

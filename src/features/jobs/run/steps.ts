@@ -192,7 +192,7 @@ export class Steps {
     // A step that has sent a call counts its calls, and not the runs that wait for them.
     const isWaiting = typeof work !== 'function' && earlier?.taskId !== undefined;
     const attempts = (earlier?.attempts ?? 0) + (isWaiting ? 0 : 1);
-    const step: JobStep = { ...(isWaiting && earlier), name, state: 'running', attempts, duration: null, error: null };
+    const step: JobStep = { name, ...(isWaiting && earlier), state: 'running', attempts, duration: null, error: null };
     await journal.startStep(step, pausePoint);
     const block = parent.open('step', JSON.stringify(name));
     const startedAt = performance.now();

@@ -8,6 +8,7 @@ import { IllegalStateError } from '../../../errors.ts';
 import { readJobMessage } from '../../../protocol/job-message.ts';
 import type { RedisArgument } from '../../../redis/base/port.ts';
 import type { Outbox } from '../../../redis/connection/outbox.ts';
+import { merged } from '../../../util/values/objects.ts';
 import { indexEntry } from './job-index.ts';
 import { ttlAfter, type JobKeys } from './keys.ts';
 import { NEW_JOB, parseSnapshot, type JobSnapshot, type KnownJob } from './known-job.ts';
@@ -133,15 +134,14 @@ export class JobTransitions {
   /** Records that a job has finished, and deletes the data that is needed only to resume it. */
   end(id: string, { status, startedAt, completedAt, call }: JobEnding, known = NEW_JOB): Promise<void> {
     return this.#withMeta(id, known, (current, meta) => {
-      const ended: JobMeta = {
-        ...meta,
+      const ended: JobMeta = merged(meta, {
         // The worker normally writes `started_at` when the job starts. But a job manager may create `job:meta:<id>` only
         // after sending the message, which overwrites it. Fill the time in now.
         started_at: meta.started_at ?? startedAt,
         completed_at: completedAt,
         status,
         ...(meta.paused === true ? { paused: false } : {}),
-      };
+      });
       const change = changeOf(id, current, ended, meta.forgotten === true ? null : status);
       return END.run(this.#redis, this.#keys, change, status, completedAt, call ?? UNKNOWN_CALL);
     });
@@ -208,8 +208,7 @@ function changeOf(id: string, known: KnownJob, meta: JobMeta | undefined, status
 function withStatus(meta: JobMeta, origin: Origin, status: JobStatus, changes: JobMeta): JobMeta | undefined {
   if (readStatus(meta.status) === 'cancelled') return undefined;
   const { metadata, jobType, originalJobId } = readJobMessage(origin.headers, origin.kwargs);
-  return {
-    ...meta,
+  return merged(meta, {
     task_name: meta.task_name ?? origin.task,
     created_at: meta.created_at ?? meta.started_at ?? nowIso(),
     metadata: { ...metadata, ...meta.metadata },
@@ -217,5 +216,5 @@ function withStatus(meta: JobMeta, origin: Origin, status: JobStatus, changes: J
     ...(originalJobId === null || meta.original_job_id != null ? {} : { original_job_id: originalJobId }),
     ...changes,
     status,
-  };
+  });
 }

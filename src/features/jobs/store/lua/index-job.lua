@@ -11,9 +11,10 @@ local function index_job(prefix, at)
   local score = redis.call('ZSCORE', prefix .. 'all', id)
   if not score then redis.call('ZADD', prefix .. 'all', created, id) end
   created = score or created
-  for _, other in ipairs(STATUSES) do
-    if other == status then redis.call('ZADD', prefix .. 'status:' .. status, created, id)
-    elseif score then redis.call('ZREM', prefix .. 'status:' .. other, id) end
+  local has_moved = redis.call('ZADD', prefix .. 'status:' .. status, created, id) == 1
+  for _, other in ipairs(score and STATUSES or {}) do
+    -- A job that moves has left one set. Indexing it again under the same status checks them all.
+    if other ~= status and redis.call('ZREM', prefix .. 'status:' .. other, id) == 1 and has_moved then break end
   end
   if kind ~= '' then redis.call('ZADD', prefix .. 'type:' .. kind, created, id) end
   if user ~= '' then redis.call('ZADD', prefix .. 'user:' .. user, created, id) end
