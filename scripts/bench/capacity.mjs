@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /**
- * Measures what tasks cost a Redis server: CPU by kind of task, and memory by task state (docs/run/deploying.md).
+ * Measures what tasks cost a Redis server: CPU by kind of task, and memory by task state (performance.md).
  *
  * Usage: node scripts/bench/capacity.mjs [--tasks 10000]      (run `npm run bench` or `npm test` once before)
  *

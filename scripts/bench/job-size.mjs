@@ -1,5 +1,5 @@
 /**
- * Measures the Redis memory of waiting and finished jobs by argument size (docs/write/jobs.md).
+ * Measures the Redis memory of waiting and finished jobs by argument size (docs/contributing/performance.md).
  *
  * Usage, after a build: node scripts/bench/job-size.mjs redis://127.0.0.1:6379/9 [--jobs 40] [--bytes 1000,20000,200000]
  * The database must be empty, and is flushed afterward. Jobs run in batches of 40, so that many large ones fit.

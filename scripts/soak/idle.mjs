@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /**
- * Measures the commands a day and the connections of each kind of idle process (docs/run/redis.md).
+ * Measures the commands a day and the connections of each kind of idle process (docs/contributing/performance.md).
  *
  * Usage: node scripts/soak/idle.mjs [--seconds 120]      (after `npm run build`)
  *
