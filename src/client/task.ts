@@ -23,6 +23,7 @@ import type { EagerResult } from './eager-result.ts';
 import type { AsyncResult } from '../results/async-result.ts';
 import type { SendOptions } from './send.ts';
 import { isPlainObject } from '../util/values/objects.ts';
+import { lostNamesHint } from '../tasks/arguments/argument-key.ts';
 import { replaceMessage } from '../util/values/replace-message.ts';
 import { currentHeaders, withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import { warnIfEmptied } from '../protocol/values/emptied.ts';
@@ -248,7 +249,7 @@ interface Call {
  * likely cause to the message.
  */
 async function withCallHints<T>(
-  { parameters }: TaskDefinition,
+  definition: TaskDefinition,
   call: Call,
   use: (args: readonly unknown[], kwargs: Readonly<Record<string, unknown>>) => T | Promise<T>,
 ): Promise<T> {
@@ -258,12 +259,15 @@ async function withCallHints<T>(
   try {
     return await use(args, kwargs);
   } catch (error) {
-    const needed = parameters.filter(({ required }) => required).length;
+    const needed = definition.parameters.filter(({ required }) => required).length;
     if (!(error instanceof TypeError) || args.length + Object.keys(kwargs).length >= needed) throw error;
     // The binder has added a hint already.
     if (error.message.endsWith(')')) throw error;
     const advice = `if it is optional, give it a default, at least "= undefined": TypeScript's "?" is gone at run time`;
-    replaceMessage(error, `${error.message} (${advice})`);
+    // Without its name, nothing shows that a parameter which is only passed on is the running task.
+    const mayLackBind = !definition.options.bind && lostNamesHint(definition) !== '';
+    const orBind = mayLackBind ? '. If the first parameter is the running task, set bind: true' : '';
+    replaceMessage(error, `${error.message} (${advice}${orBind})`);
     throw error;
   }
 }

@@ -41,6 +41,8 @@ export function compileBinding(
   const needsNoCollecting = restParameter?.kind !== 'varargs' && !takesKeywords;
   const implicit = bind ? 1 : 0;
 
+  // After a minifier has renamed the parameters, a keyword matches none of them, or the wrong one.
+  const keywordHint = isMinified && parameters.length > 0 ? minifiedHint(parameters.map(({ name }) => name)) : '';
   const fail = (text: string) => new TypeError(`${functionName}() ${text}`);
 
   const bindInFull: Binder = (args, kwargs) => {
@@ -51,19 +53,16 @@ export function compileBinding(
     for (const name of Object.keys(kwargs)) {
       const index = indexOf.get(name);
       if (index !== undefined) {
-        if (index < args.length || given.has(index)) throw fail(`got multiple values for argument '${name}'`);
+        if (index < args.length || given.has(index))
+          throw fail(`got multiple values for argument '${name}'${keywordHint}`);
         values[index] = kwargs[name];
         given.add(index);
       } else if (bind && name === context) {
-        throw fail(`got multiple values for argument '${name}'`);
+        throw fail(`got multiple values for argument '${name}'${keywordHint}`);
       } else if (takesKeywords) {
         setOwn(keywords, name, kwargs[name]);
       } else {
-        // No parameter has this name. If the handler's code looks minified, the likely cause is that the minifier
-        // shortened its parameter names to one or two letters, so add a hint about that to Python's error message.
-        const hint =
-          isMinified && parameters.length > 0 && name.length > 2 ? minifiedHint(parameters.map((one) => one.name)) : '';
-        throw fail(`got an unexpected keyword argument '${name}'${hint}`);
+        throw fail(`got an unexpected keyword argument '${name}'${keywordHint}`);
       }
     }
     if (args.length > maxArgs) {

@@ -1,6 +1,6 @@
 /** Adds a hint to the errors of a handler that seems to expect the running task, but lacks the option `bind`. */
 import { replaceMessage } from '../../util/values/replace-message.ts';
-import type { Parameter } from './parameters.ts';
+import { mayBeMinified, type Parameter } from './parameters.ts';
 
 const CONTEXT_NAMES = /^(?:task|self|ctx|context)$/u;
 /** Matches a call of one of the context's methods. The arguments in a message have no such methods. */
@@ -8,9 +8,12 @@ const CONTEXT_CALL = /([\w$]+)\.(?:retry|updateState|progress|step|snooze|sendEv
 const CONTEXT_MEMBER = /([\w$]+)\.(?:request|logger|signal|checkpoint|app)\./gu;
 
 /** Returns the hint if the first parameter of an unbound handler is named or used like the context. */
-export function bindHint(handler: object, [first]: readonly Parameter[]): string | undefined {
+export function bindHint(handler: object, parameters: readonly Parameter[]): string | undefined {
+  const [first] = parameters;
   if (first?.kind !== 'positional') return undefined;
-  if (!CONTEXT_NAMES.test(first.name) && !isUsed(first.name, handler, CONTEXT_CALL)) return undefined;
+  // An argument can have such members too, so they count only if the name says nothing.
+  const uses = mayBeMinified(parameters.map(({ name }) => name)) ? [CONTEXT_CALL, CONTEXT_MEMBER] : [CONTEXT_CALL];
+  if (!CONTEXT_NAMES.test(first.name) && !uses.some((use) => isUsed(first.name, handler, use))) return undefined;
   return ` (only with the option bind: true is "${first.name}" the running task)`;
 }
 

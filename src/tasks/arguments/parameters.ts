@@ -71,7 +71,7 @@ export function readParameters(
   const parameters =
     options.params === undefined
       ? (own ?? []).map(fromSource)
-      : fromParamsOption(taskName, options.params, own, Math.max(0, handler.length - (bind ? 1 : 0)));
+      : fromParamsOption(taskName, options.params, own, Math.max(0, handler.length - (bind ? 1 : 0)), bind);
   const names = new Set<string>();
   for (const { name } of parameters) {
     if (names.has(name)) throw new ConfigError(`task "${taskName}" has two parameters named "${name}"`);
@@ -144,10 +144,13 @@ function fromParamsOption(
   names: readonly string[],
   source: readonly SourceParameter[] | null,
   requiredCount: number,
+  bind: boolean,
 ): Parameter[] {
   if (source !== null && names.length < source.length) {
+    const hint =
+      !bind && names.length === source.length - 1 ? ' (if the first is the running task, set bind: true)' : '';
     throw new ConfigError(
-      `task "${taskName}": params names ${names.length} of the ${source.length} parameters of its handler`,
+      `task "${taskName}": params names ${names.length} of the ${source.length} parameters of its handler${hint}`,
     );
   }
   // If the handler's only parameter is `...args`, it is probably a wrapper such as `(...args) => handler(...args)`. The

@@ -37,6 +37,21 @@ test('a handler that uses its first argument as the running task fails with the 
   await expect(reads.run(3 as never)).rejects.toThrow(/reading 'id'\) \(only with the option bind: true is "task"/u);
 });
 
+test('a handler whose names are minified gets the hint about bind, also with params', async () => {
+  const reads = app.task('short.reads', (t: TaskContext, e: string) => t.request.id + e);
+  await expect(reads.applyAsync({ args: ['a' as never] })).rejects.toThrow(
+    `'e' (only with the option bind: true is "t"`,
+  );
+  const logs = app.task('short.logs', (t: TaskContext) => t.logger.info('a'));
+  await expect(logs.run(3 as never)).rejects.toThrow('only with the option bind: true is "t"');
+  const passes = (t: unknown, e: string) => [t, e];
+  await expect(app.task('short.passes', passes).applyAsync({ args: ['a'] })).rejects.toThrow('set bind: true');
+  expect(() => app.task('short.named', { params: ['to'] }, passes)).toThrow('set bind: true');
+  await expect(app.task('short.bound', { bind: true }, passes).applyAsync({ args: [] })).rejects.toThrow(
+    /run time\)$/u,
+  );
+});
+
 test('a first parameter that is only named like the running task receives its argument, and no hint', async () => {
   const visits = app.task('visits', (ctx: { request: { url: string } }) => ctx.request.url);
   expect(await visits.run({ request: { url: '/' } })).toBe('/');

@@ -180,6 +180,18 @@ test('an unknown keyword for a minified handler throws an error that suggests th
   }
 });
 
+test.each<Case>([
+  [[], { id: 3 }, "got an unexpected keyword argument 'id'"],
+  [[], { x: 3 }, "got an unexpected keyword argument 'x'"],
+  [[1], { n: 3 }, "got multiple values for argument 'n'"],
+  [[1], { t: 3 }, "got multiple values for argument 't'"],
+])('a short keyword for a minified handler also suggests the params option: %j, %j', (args, kwargs, message) => {
+  const handler = runInThisContext('(t,n,e)=>n+e') as (...args: never[]) => unknown;
+  expect(() => binder('pay', handler, true)(args, kwargs)).toThrow(
+    `${message} (its parameters are called n, e; if the code was minified, name them with the option params)`,
+  );
+});
+
 test('a minified handler without parameters gets no advice about their names', () => {
   const handler = runInThisContext('t=>t') as (...args: never[]) => unknown;
   expect(() => binder('pay', handler, true)([], { amount: 3 })).toThrow(

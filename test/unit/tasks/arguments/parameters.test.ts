@@ -145,7 +145,11 @@ describe('the params option', () => {
     expect(heads(Math.max, { params: ['*numbers'] })).toBe('...numbers');
   });
   test.each<[text: string, params: string[], message: string]>([
-    ['(a, b) => 0', ['x'], 'task "tasks.t": params names 1 of the 2 parameters of its handler'],
+    [
+      '(a, b) => 0',
+      ['x'],
+      'task "tasks.t": params names 1 of the 2 parameters of its handler (if the first is the running task, set bind: true)',
+    ],
     ['(a, b) => 0', ['x', 'x'], 'task "tasks.t" has two parameters named "x"'],
     ['(a, b) => 0', ['**x', 'y'], 'task "tasks.t": in params, "y" cannot come after "x"'],
     ['(a, b) => 0', ['*x', 'y'], 'task "tasks.t": in params, "y" cannot come after "x"'],
