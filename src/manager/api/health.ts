@@ -125,6 +125,8 @@ export class Health {
   async #servers(): Promise<Partial<Symptoms>> {
     const { redis, settings, config } = fleetPortsOf(this.#app);
     const servers = [await readBroker(redis, settings.keys)];
+    // The connection to a replica keeps starting again, so the comparison of the servers would fail.
+    if (servers[0]?.refusal === 'READONLY') return { servers };
     const { redis: results } = await this.#app.backend();
     if (
       results !== null &&

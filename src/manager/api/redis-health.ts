@@ -3,6 +3,7 @@
  * is down. Work that is already in progress completes when Redis is back, even though its client has received an error.
  */
 import { BackendError, RedisReplyError } from '../../errors.ts';
+import { isCausedByReplica } from '../../redis/base/errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
@@ -49,9 +50,12 @@ export class RedisHealth {
   #pendingPing: Ping | undefined;
   /** The error of the latest PING, if it was refused. */
   #refusal: unknown;
+  /** Why each connection last had to try again. */
+  readonly #retryCauses = new Map<RedisPort, Error | null>();
 
   constructor(ports: readonly RedisPort[]) {
     this.#ports = ports;
+    for (const port of ports) port.on('retrying', (_delayMs, _attempt, error) => this.#retryCauses.set(port, error));
   }
 
   /** Pings Redis. Returns false after a short timeout if Redis is unavailable. */
@@ -70,7 +74,7 @@ export class RedisHealth {
   async assertAvailable(): Promise<void> {
     const isKnownUp = this.#isConnected && this.#pendingPing === undefined;
     if (!isKnownUp && !(await this.isAvailable()))
-      throw new BackendError('Redis is not responding', { cause: this.#refusal });
+      throw new BackendError('Redis is not responding', { cause: this.#cause });
   }
 
   /**
@@ -85,9 +89,7 @@ export class RedisHealth {
         if (timer === undefined) return;
         if (isUp) timer = setTimeout(() => void check(), CHECK_INTERVAL_MS);
         else
-          reject(
-            new BackendError('Redis is not responding; the operation may still complete', { cause: this.#refusal }),
-          );
+          reject(new BackendError('Redis is not responding; the operation may still complete', { cause: this.#cause }));
       };
       timer = setTimeout(() => void check(), CHECK_INTERVAL_MS);
       const end = (): void => {
@@ -96,6 +98,14 @@ export class RedisHealth {
       };
       work.finally(end).then(resolve, reject);
     });
+  }
+
+  /** A connection to a replica keeps starting again to resend its write, so the PING only waits. */
+  get #cause(): unknown {
+    return (
+      this.#refusal ??
+      this.#ports.map((port) => (port.isReady ? null : this.#retryCauses.get(port))).find(isCausedByReplica)
+    );
   }
 
   get #isConnected(): boolean {

@@ -90,6 +90,12 @@ export function isCommandUnavailable(message: string): boolean {
   return /NOPERM|unknown command/.test(message);
 }
 
+/** Returns true if a connection has ended because a replica refused a write. */
+export function isCausedByReplica(error: unknown): boolean {
+  const { cause } = asError(error);
+  return isReplyError(cause) && replyCode(cause) === 'READONLY';
+}
+
 export function isStaleServer(error: Error): boolean {
   if (!isReplyError(error)) return false;
   return STALE_SERVER.has(replyCode(error)) || error.message.startsWith('ERR WAIT cannot be used with replica');

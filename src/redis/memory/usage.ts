@@ -29,7 +29,11 @@ export interface ServerMemory {
 
 /** Reads the memory and the eviction policy of a broker or a result server, with one command. */
 export async function readMemory(redis: RedisPort): Promise<ServerMemory> {
-  const fields = infoFields(await infoText(redis, 'memory'));
+  return memoryOf(infoFields(await infoText(redis, 'memory')));
+}
+
+/** @param fields - those of INFO */
+export function memoryOf(fields: ReadonlyMap<string, string>): ServerMemory {
   const limit = Number(fields.get('maxmemory'));
   const used = Number(fields.get('used_memory')) - Number(fields.get('mem_not_counted_for_evict') ?? 0);
   return { ...evictionOf(fields), used: used > 0 ? used : null, limit: limit > 0 ? limit : null };

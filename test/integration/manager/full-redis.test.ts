@@ -1,10 +1,11 @@
-/** The API on a Redis that has reached `maxmemory`. */
+/** The API on a Redis that has reached `maxmemory`, or refuses writes as a replica. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { OPERATIONS } from '../../../src/manager/api/operations/operations.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
+import { testConnection } from '../backend/harness.ts';
 
 let url: string;
 let api: JobApi;
@@ -71,4 +72,25 @@ test('a change that needs memory is refused with the cause', async () => {
 test('a worker that leaves is still noticed', async () => {
   await worker.stop();
   await until('the roster to have it', async () => (await api.app.history.past()).workers[0]?.status === 'stopped');
+});
+
+test('a Redis that has become a replica is named as one, until it is a master again', async () => {
+  const [master, server] = await Promise.all([startServer(), startServer()]);
+  const admin = testConnection(server.url);
+  await admin.command('REPLICAOF', '127.0.0.1', new URL(master.url).port);
+  const onlyBroker = await startJobApi(server.url, { resultBackend: master.url });
+  const both = await startJobApi(server.url);
+  const says = (manager: JobApi, text: RegExp) =>
+    until(`the answer ${text.source}`, async () => {
+      const { body } = await manager.ask(keyOf('vera'), 'GET', '/cluster/warnings');
+      const warnings = body['warnings'] as { kind: string; severity: string }[] | undefined;
+      const incidents = warnings?.flatMap(({ kind, severity }) => (severity === 'info' ? [] : `${severity} ${kind}`));
+      return text.test(incidents?.join() ?? String(body['detail']));
+    });
+  await Promise.all([
+    says(onlyBroker, /^critical redis-refuses-writes$/u),
+    says(both, /^Redis is a read-only replica/u),
+  ]);
+  await admin.command('REPLICAOF', 'NO', 'ONE');
+  await says(onlyBroker, /^warning no-workers$/u);
 });

@@ -6,7 +6,9 @@ import type { RedisPort } from '../../../src/redis/base/port.ts';
 
 const reply = (code: string, text = ''): Error => new RedisReplyError(code, `redis://private:6379: ${code} ${text}`);
 const refusing = (code: string): RedisHealth =>
-  new RedisHealth([{ isReady: false, command: () => Promise.reject(reply(code)) } as unknown as RedisPort]);
+  new RedisHealth([
+    { isReady: false, on: () => undefined, command: () => Promise.reject(reply(code)) } as unknown as RedisPort,
+  ]);
 
 test.each([
   ['out of memory', reply('OOM')],

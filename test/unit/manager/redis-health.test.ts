@@ -3,7 +3,7 @@ import { RedisHealth } from '../../../src/manager/api/redis-health.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 
 function pulseOf(ping: () => Promise<unknown>): RedisHealth {
-  return new RedisHealth([{ isReady: false, command: ping } as unknown as RedisPort]);
+  return new RedisHealth([{ isReady: false, on: () => undefined, command: ping } as unknown as RedisPort]);
 }
 
 test('Redis counts as available if its reply is delayed only by a busy event loop', async () => {

@@ -7,13 +7,14 @@ import { THRESHOLDS } from '../thresholds.ts';
 const REMEDIES: Readonly<Record<string, string>> = {
   MISCONF: 'free up its disk, to which it could not write. It accepts writes again after its next successful save',
   NOREPLICAS: 'reconnect its replicas, or lower min-replicas-to-write',
-  READONLY: 'connect to the master, or through Sentinel',
+  READONLY: 'it is a replica. Connect the senders, the workers and the manager to the master, or through Sentinel',
 };
 
 export function redisConditions({ servers = [], backlogs }: Symptoms): Condition[] {
   return servers.flatMap((server) => [
     ...capacity(server, server.name === 'broker' ? backlogs : undefined),
-    ...eviction(server),
+    // The policy of a replica does not matter, and may not have been read.
+    ...(server.refusal === 'READONLY' ? [] : eviction(server)),
   ]);
 }
 
