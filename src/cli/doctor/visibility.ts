@@ -25,6 +25,9 @@ export function visibilityFindings(byNode: ReadonlyMap<string, number>, ownSecon
     const nodes = [...all].filter(([, own]) => own === seconds).map(([name]) => name);
     return `${seconds} s: ${nodes.join(', ')}`;
   });
-  const text = `Workers have different visibility timeouts (${groups.join('; ')}), so workers with a shorter timeout rerun tasks that other workers still hold: set the same visibility_timeout in broker_transport_options everywhere`;
+  const text =
+    new Set(byNode.values()).size === 1
+      ? `The workers' visibility timeout differs from the one that this manager or command was started with (${groups.join('; ')}): give it their visibility_timeout in broker_transport_options`
+      : `Workers have different visibility timeouts (${groups.join('; ')}), so workers with a shorter timeout rerun tasks that other workers still hold: set the same visibility_timeout in broker_transport_options everywhere`;
   return [{ ...surprises(text), kind: 'visibility-timeout' }];
 }

@@ -28,11 +28,17 @@ export function deriveConditions(symptoms: Symptoms): Condition[] {
 function unknowns({ failedChecks = [], isRecording }: Symptoms): Condition[] {
   const cost = 'surprises';
   const failed = failedChecks.map((subject) =>
-    condition('unknown', 'warning', { cost, subject, summary: `Cannot check the ${subject}`, next: 'see the log' }),
+    condition('unknown', 'warning', {
+      cost,
+      subject,
+      summary: `Cannot check the ${subject}`,
+      next: "see the manager's log",
+      fix: 'see the log',
+    }),
   );
   if (isRecording !== false) return failed;
   const summary =
     'No manager records events, so it is unknown whether tasks fail or slow down, and whether queues grow';
-  const next = "check celeriac_history_max_bytes and the manager's log";
+  const next = "if celeriac_history_max_bytes is 0, raise it and restart the manager. Otherwise see the manager's log";
   return [...failed, condition('unknown', 'info', { cost, subject: 'history', summary, next })];
 }

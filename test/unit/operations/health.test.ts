@@ -256,6 +256,19 @@ test.each<Case>([
   ).toBe(conditions);
 });
 
+const GROWING = depths(20, 50, 80, 110);
+
+test.each<Case>([
+  ['a late entry of redbeat', schedule('running', 100), 'stop all beats, delete that key'],
+  ['a stall with free slots', queue(['free'], 60), 'the same priority_steps'],
+  ['growth under a limit', queue(['free'], 0, { ...GROWING, queued: 0, limited: 141 }), 'Raise the limit'],
+  ["growth under Celery's rate limit", queue(['limited'], 0, { ...GROWING, firstTask: 'pay' }), 'rate_limit of pay'],
+  ['a failed check', { failedChecks: ['queues'] }, "the manager's log"],
+  ['no recording', { isRecording: false }, 'is 0, raise it'],
+])('the next step for %s names what to change', (_, symptoms, step) => {
+  expect(derive(symptoms).map(({ next }) => next)).toEqual([expect.stringContaining(step)]);
+});
+
 test('a full Redis comes first, then outages by their size, then small matters', () => {
   const small = { withoutEvents: ['b@h'], deaths: [death(10, false)] };
   const all = derive({

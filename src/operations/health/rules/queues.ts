@@ -20,6 +20,10 @@ const MAX_NAMES = 5;
 const BLOCKED_REMEDY =
   "check whether a task blocks the worker's event loop. If that lasts, kill and restart the worker, and run such tasks in a prefork pool";
 
+/** With other `priority_steps` than the sender's, a worker does not read all lists of its queue. */
+const IDLE_REMEDY =
+  "check the worker's log, and restart it. If that does not help, give it the same priority_steps in broker_transport_options as the senders";
+
 export function queueConditions(symptoms: Symptoms): Condition[] {
   const all = (symptoms.backlogs ?? []).flatMap(
     (backlog) => RULES.reduce<Condition[] | null>((found, rule) => found ?? rule(backlog, symptoms), null) ?? [],
@@ -126,7 +130,7 @@ function stalled(backlog: Backlog, { nowMs, servers = [] }: Symptoms): Condition
     return [condition('unknown', 'info', { ...about(backlog, problem), next: 'if that lasts, restart the worker' })];
   }
   if (free !== '' && nowMs - (waitingSinceMs ?? nowMs) >= THRESHOLDS.stallMs)
-    return stall('critical', `although slots are free on ${free}`, "check the worker's log, and restart it");
+    return stall('critical', `although slots are free on ${free}`, IDLE_REMEDY);
   const stillMs = namesOf('free', 'limited') === '' ? nowMs - (stillSinceMs ?? nowMs) : 0;
   if (silent !== '' && busy === '' && stillMs >= THRESHOLDS.stallMs)
     return stall('critical', `with no reply from ${silent}`, BLOCKED_REMEDY);
@@ -159,17 +163,23 @@ function growing(backlog: Backlog, { nowMs }: Symptoms): Condition[] | null {
     [sinceMs, lowest, intervals] = [atMs, depth, intervals + 1];
   }
   if (intervals < THRESHOLDS.growthIntervals) return null;
-  const isLimited = limited > queued || backlog.consumers.some(({ state }) => state === 'limited');
   const held = heldSlots(backlog, nowMs);
-  const remedy = isLimited ? 'raise the limit that they wait for' : 'add workers or slots';
   const details = about(backlog, `which keeps growing${held === null ? '' : ` ${held.cause}`}`);
   return [
     condition('growing-queue', 'warning', {
       ...details,
       sinceMs,
-      next: held?.next ?? `${remedy}, or send fewer tasks`,
+      next: held?.next ?? growthRemedy(backlog),
     }),
   ];
+}
+
+function growthRemedy({ queued, limited, consumers, firstTask }: Backlog): string {
+  if (limited > queued) return 'raise the limit that they wait for, or send fewer tasks';
+  // Celery's rate limit applies to each worker, and is not among the limits that the console lists.
+  if (consumers.some(({ state }) => state === 'limited'))
+    return `raise the rate_limit of ${firstTask ?? 'their task'} on its workers, add workers, or send fewer tasks`;
+  return 'add workers or slots, or send fewer tasks';
 }
 
 /** Names the tasks that hold all slots of a queue that stands still. Further slots would not last if these hang. */

@@ -7,6 +7,9 @@ import type { Symptoms, TaskSymptoms } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 
 const ONE_BEAT = 'check that only one beat runs, including those inside workers';
+/** A Python beat that already waits tries the lock only every five minutes, so it must start after the deletion. */
+const STALE_LOCK =
+  'If a beat was killed, the next one waits for its lock: stop all beats, delete that key (by default redbeat::lock), and start them';
 
 /** @param failing - the task names that have a condition of their own for their failures */
 export function scheduleConditions(
@@ -49,7 +52,9 @@ function unsent({ entries, beat }: ScheduleOverview, stoppedSinceMs: number | nu
   if (first === undefined || lateness === undefined) return [];
   // A beat that is stuck, or that was killed and has left its lock behind, makes all of its entries late.
   const subject = overdue.length === 1 ? first.name : null;
-  const details = { ...extent, subject, summary: lateness, next: 'check that beat is running' };
+  const mayBeLocked = overdue.some(({ source }) => source === 'redbeat');
+  const next = `check beat's log, and restart it${mayBeLocked ? `. ${STALE_LOCK}` : ''}`;
+  const details = { ...extent, subject, summary: lateness, next };
   return [condition('overdue-schedule', subject === null ? 'critical' : 'warning', details)];
 }
 

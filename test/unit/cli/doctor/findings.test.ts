@@ -70,6 +70,7 @@ test('doctor names workers with different visibility timeouts, and assumes the d
   expect(texts(visibilityFindings(byNode, 3600))).toMatch(/^surprises: .*\(90 s: a; 3600 s: these settings, b, c\)/u);
   byNode.delete('a');
   expect(texts(visibilityFindings(byNode, 3600))).toBe('');
+  expect(texts(visibilityFindings(byNode, 90))).toMatch(/differs from the one that this manager or command/u);
 });
 
 test('doctor warns about risky acknowledgement and prefetch settings, and about time limits above the visibility timeout', () => {
