@@ -32,13 +32,23 @@ export interface RemoteKeywordTask<Args extends readonly unknown[], Result, Kwar
   signature(
     options: TaskSignatureOptions<Args, Kwargs> & { readonly kwargs: Kwargs },
   ): ReturnType<RemoteTask<Args, Result, Kwargs>['signature']>;
-  // No handle matches the `this` of these methods, so the compiler rejects each call and prints the advice.
+  // No handle matches the `this` of these methods, so the compiler rejects each call and prints the advice. Their
+  // arguments are not `never`, which `app.remote()` would infer for a handle that is declared with this type.
   /** Cannot pass keyword arguments. Use `applyAsync({ kwargs })`. */
-  delay?(this: 'This task is sent with applyAsync({ kwargs })', ...args: never): ReturnType<this['applyAsync']>;
+  delay?(
+    this: 'This task is sent with applyAsync({ kwargs })',
+    ...args: Args | never[]
+  ): ReturnType<this['applyAsync']>;
   /** Cannot pass keyword arguments. Use `signature({ kwargs })`. */
-  s?(this: 'This task takes signature({ kwargs }), or is sent with applyAsync({ kwargs })', ...args: never): unknown;
+  s?(
+    this: 'This task takes signature({ kwargs }), or is sent with applyAsync({ kwargs })',
+    ...args: Args | never[]
+  ): unknown;
   /** Cannot pass keyword arguments. Use `signature({ kwargs, immutable: true })`. */
-  si?(this: 'This task takes signature({ kwargs }), or is sent with applyAsync({ kwargs })', ...args: never): unknown;
+  si?(
+    this: 'This task takes signature({ kwargs }), or is sent with applyAsync({ kwargs })',
+    ...args: Args | never[]
+  ): unknown;
 }
 
 /**

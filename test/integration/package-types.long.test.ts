@@ -128,7 +128,8 @@ test("a client's positional call of a task with a schema gives an error that nam
      await invite.delay();
      invite.s({ to: 'ada' });
      invite.si({ to: 'ada' });
-     export const mock: typeof invite = { name: 'invite', applyAsync: invite.applyAsync, signature: invite.signature };`,
+     export const mock: typeof invite = { name: 'invite', applyAsync: invite.applyAsync, signature: invite.signature };
+     export const score: import('celeriac').RemoteKeywordTask<[limit?: number], number, { event_id: number }> = app.remote('score');`,
   );
   const options = settings(ts.ModuleKind.NodeNext, ts.ModuleResolutionKind.NodeNext);
   expect(problems([join(project, 'client.ts')], options)).toEqual(
