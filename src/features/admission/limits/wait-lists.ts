@@ -120,6 +120,7 @@ export class WaitLists implements WaitListSource {
   #isNotifying = false;
   /** True if the last poll left messages in the wait lists. */
   #hasWaiters = false;
+  #isPolling = false;
 
   constructor(options: WaitListsOptions) {
     this.#options = options;
@@ -240,13 +241,16 @@ export class WaitLists implements WaitListSource {
       hadUnannouncedOpening ||= finished !== undefined;
       return START_WAITING.run(redis, settings.keys, { ...worker, finished }, queues, ended);
     });
+    this.#isPolling = true;
     const reply = await polling.catch((error: unknown) => {
+      this.#isPolling = false;
       refundUnused(tokens, worker.tokens, []);
       this.#dueAt = Date.now() + MAX_POLL_MS;
       this.#displaced = 0;
       declined();
       throw error;
     });
+    this.#isPolling = false;
     const { secondsToNext, taken, unknown, waitingForToken, hasLeftSome, stalled } = reply;
     this.#hasWaiters = reply.hasWaiters;
     this.#opened(reply.unserved);
@@ -349,7 +353,10 @@ export class WaitLists implements WaitListSource {
     const instance = this.#options.channel.instance;
     const { tokens } = this.#options;
     const borrowed = tokens.borrow(new Set(chunk.map(({ task }) => task)));
+    const followsPoll = this.#isPolling;
     const verdicts = await this.#requestAdmission(chunk, instance, borrowed);
+    // Both replies can arrive together. The poll's messages came first, but take longer to be delivered.
+    if (followsPoll && verdicts.some((verdict) => typeof verdict === 'object')) await new Promise(setImmediate);
     const started = chunk
       .filter(({ formerPermit }, i) => typeof verdicts[i] === 'object' && formerPermit === undefined)
       .map(({ task }) => task);

@@ -72,6 +72,25 @@ describe('fairBy under a concurrency limit', () => {
   });
 });
 
+test('a new message does not overtake one from the wait list if both replies arrive together', async () => {
+  const own = testPort(url);
+  let calls = 0;
+  const tokens = { borrow: () => ((calls += 1), new Map()), refund: () => undefined, msUntilToken: () => 0 };
+  const lines = await open({ api: { concurrency: 2 } }, { redis: own, tokens });
+  await take(lines);
+  await stand(lines, redis, 'waiting', 'api');
+  const order: string[] = [];
+  const steps = [
+    own.command('BLPOP', 'gate', 0),
+    takeFields(lines).then((fields) => order.push(...fields)),
+    stand(lines, redis, 'new', 'api', false, '{}', (starts) => starts && order.push('new')),
+  ];
+  await until('both calls to be sent', () => calls === 4);
+  await redis.command('LPUSH', 'gate', 'open');
+  await Promise.all(steps);
+  expect(order).toEqual(['waiting', 'new']);
+});
+
 describe('priorities', () => {
   /** The digit after a field's first letter is its priority. */
   async function standAll(lines: WaitLists, fields: string, more: Partial<AdmissionRequest> = {}): Promise<void> {
