@@ -4,7 +4,7 @@
  */
 import { BackendError, RedisReplyError } from '../../errors.ts';
 import { isCausedByReplica } from '../../redis/base/errors.ts';
-import type { RedisPort } from '../../redis/base/port.ts';
+import type { RedisEvents, RedisPort } from '../../redis/base/port.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 
@@ -55,7 +55,17 @@ export class RedisHealth {
 
   constructor(ports: readonly RedisPort[]) {
     this.#ports = ports;
-    for (const port of ports) port.on('retrying', (_delayMs, _attempt, error) => this.#retryCauses.set(port, error));
+    for (const port of ports) {
+      const onRetrying: RedisEvents['retrying'] = (_delayMs, _attempt, error) => {
+        this.#retryCauses.set(port, error);
+        if (!isCausedByReplica(error)) port.off('retrying', onRetrying);
+      };
+      // A lasting listener would count as one that logs the connection's outages, and silence their report.
+      port.on('lost', () => {
+        port.off('retrying', onRetrying);
+        port.on('retrying', onRetrying);
+      });
+    }
   }
 
   /** Pings Redis. Returns false after a short timeout if Redis is unavailable. */
