@@ -23,13 +23,14 @@ const EXPLANATIONS = {
 };
 
 /** A worker that is back needs no more attention once all of its tasks are known to have gone on, as in the warnings. */
-export function needsAttention({ status, is_back, tasks, unknowns }: DepartedWorker): boolean {
+export function needsAttention({ status, was_restarted, tasks, unknowns }: DepartedWorker): boolean {
   if (tasks.some(({ state }) => state === 'LOST')) return true;
   const isUnsettled = unknowns.length > 0 || tasks.some(({ state }) => state === 'UNKNOWN' || state === 'PENDING');
-  return (status === 'lost' || status === 'silent') && (!is_back || isUnsettled);
+  return (status === 'lost' || status === 'silent') && (!was_restarted || isUnsettled);
 }
 
-const titleOf = ({ name, is_back }: DepartedWorker): string => (is_back ? `An earlier process of ${name}` : name);
+const titleOf = ({ name, was_restarted }: DepartedWorker): string =>
+  was_restarted ? `An earlier process of ${name}` : name;
 const lostTasksOf = ({ tasks }: DepartedWorker) => tasks.filter(({ state }) => state === 'LOST');
 const urgentFirst = (workers: readonly DepartedWorker[]): DepartedWorker[] =>
   workers.toSorted((a, b) => Number(needsAttention(b)) - Number(needsAttention(a)));

@@ -167,7 +167,7 @@ function Memory() {
   return servers.map(({ name, used_bytes: used, max_bytes: max }) => (
     <Figure label={servers.length > 1 ? `Memory of the ${name}` : 'Redis memory'}>
       {used === null ? 'unknown' : bytes(used)}{' '}
-      <small>{max ? `of ${bytes(max)}` : max === 0 ? 'no limit' : used !== null && 'limit unknown'}</small>
+      <small>{max ? `of ${bytes(max)}` : used !== null && 'no limit reported'}</small>
       {used !== null && Boolean(max) && (
         <progress class={full.includes(name) ? 'bad' : 'busy'} max={max ?? 0} value={used} aria-label="Share in use" />
       )}

@@ -15,7 +15,7 @@ import { RunningTasks } from './running.tsx';
 export function Workers() {
   const response = useApi<Api<'WorkerList'>>('cluster/workers');
   const departed = useApi<Api<'DepartedWorkerList'>>('history/workers', 5000).data?.workers ?? [];
-  const isMissed = (worker: DepartedWorker): boolean => needsAttention(worker) && !worker.is_back;
+  const isMissed = (worker: DepartedWorker): boolean => needsAttention(worker) && !worker.was_restarted;
   return (
     <Page title="Workers">
       <Steady>

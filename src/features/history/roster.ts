@@ -54,6 +54,10 @@ export interface WorkerProcess {
   isSolo: boolean;
   /** Number of running tasks in its last heartbeat. */
   active: number | null;
+  /** The time of that heartbeat, on its own clock. */
+  activeAtMs?: number;
+  /** How many of those tasks it still finished. Set together with `tasks`. */
+  finishedActive?: number;
   /** Set shortly after it has left. */
   tasks: readonly UnfinishedTask[] | null;
   readonly isDismissed?: boolean;

@@ -247,6 +247,7 @@ export const DepartedWorkerList = z.object({
         .describe('lost: died. silent: its solo pool is busy or dead. stopped: shut down. gone: left unobserved'),
       since: z.string().describe('Its last sign of life'),
       is_back: z.boolean().describe('A worker with this name runs now'),
+      was_restarted: z.boolean().describe('A worker with this name runs now, or has since started and shut down'),
       active: z.int().nullable().describe('Running tasks in its last heartbeat'),
       tasks: z
         .array(

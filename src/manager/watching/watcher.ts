@@ -12,7 +12,7 @@ import { sleep } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { Fleet } from '../../operations/base/fleet.ts';
 import type { WatchPorts } from '../../operations/history/task-states.ts';
-import { unfinishedTasks } from '../../operations/history/departed-workers.ts';
+import { countFinishedActive, unfinishedTasks } from '../../operations/history/departed-workers.ts';
 import { QUIET_MS, StateChecker } from '../../operations/state/reconcile.ts';
 import { BoundQueues } from '../api/bound-queues.ts';
 import { CommandBudget, PACES } from '../command-budget.ts';
@@ -174,7 +174,10 @@ export class Watcher {
       (process) => process.status !== 'online' && Date.now() - process.lastSeenMs > QUIET_MS && isStored(process),
     );
     for (const [process, tasks] of unfinishedTasks(departed, processes, past)) {
-      if (process.tasks === null) this.#checker.expedite(tasks.map(({ id }) => id));
+      if (process.tasks === null) {
+        this.#checker.expedite(tasks.map(({ id }) => id));
+        process.finishedActive = countFinishedActive(process, past);
+      }
       process.tasks = tasks;
     }
   }
@@ -192,7 +195,7 @@ export class Watcher {
 
   async #store({ processes }: WorkerTracker, includesTimes: boolean): Promise<void> {
     const changed = processes
-      .map((process) => [process, JSON.stringify({ ...process, lastSeenMs: 0, active: 0 })] as const)
+      .map((process) => [process, JSON.stringify({ ...process, lastSeenMs: 0, active: 0, activeAtMs: 0 })] as const)
       .filter(
         ([process, text]) => this.#stored.get(process) !== text || (includesTimes && process.status === 'online'),
       );

@@ -124,7 +124,7 @@ export class WorkerTracker {
     if (typeof software === 'string') process.language = software === 'celeriac' ? 'node' : 'python';
     // The event that the command `heartbeat` causes has no count, and promises no further events.
     if (Number.isSafeInteger(active) && typeof freq === 'number' && freq > 0 && freq < 3600)
-      Object.assign(process, { active, heartbeatSeconds: freq });
+      Object.assign(process, { active, activeAtMs: eventTimeMs(event), heartbeatSeconds: freq });
     this.#seen(process, atMs);
     if (type === 'worker-offline') process.status = 'stopped';
   }

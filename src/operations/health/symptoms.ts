@@ -126,7 +126,7 @@ export type Usual = Readonly<Record<Run['outcome'], number> & Record<'p50' | 'p9
 export interface Death {
   readonly name: string;
   readonly sinceMs: number;
-  readonly isBack: boolean;
+  readonly wasRestarted: boolean;
   readonly tasks: readonly Pick<UnfinishedTask, 'id' | 'state'>[];
   readonly unknowns: readonly unknown[];
 }

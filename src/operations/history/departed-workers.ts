@@ -25,6 +25,8 @@ export interface DepartedWorker {
   readonly sinceMs: number;
   /** True if a worker with this name runs now. */
   readonly isBack: boolean;
+  /** True if a worker with this name runs now, or has since started and shut down. */
+  readonly wasRestarted: boolean;
   /** Number of running tasks in its last heartbeat, or null if it sent none. */
   readonly active: number | null;
   /** The tasks that it was running or had prefetched. */
@@ -57,11 +59,19 @@ export function departedWorkers(past: Past): DepartedWorker[] {
     .map(([process, tasks]) => {
       const { id, name, language, pid, status, lastSeenMs: sinceMs, active } = process;
       const isShared = past.workers.some((other) => ranBeside(process, other));
+      const hasStoppedSince = past.workers.some(
+        (other) =>
+          other.name === name &&
+          other.status === 'stopped' &&
+          (other.startedMs ?? 0) > sinceMs - MAX_OVERLAP_MS &&
+          other.lastSeenMs > sinceMs,
+      );
       return {
         ...{ id, name, language, pid, sinceMs, active, tasks },
         status: status as Departure,
         isBack: online.has(name),
-        unknowns: status === 'stopped' ? [] : isShared ? [SHARED_NAME] : unknownsOf(active, tasks),
+        wasRestarted: online.has(name) || hasStoppedSince,
+        unknowns: status === 'stopped' ? [] : isShared ? [SHARED_NAME] : unknownsOf(process, tasks),
       };
     })
     .sort((a, b) => b.sinceMs - a.sinceMs);
@@ -98,6 +108,20 @@ export function unfinishedTasks(
     byProcess.set(process, tasks.slice(0, MAX_TASKS).map(updated));
   }
   return byProcess;
+}
+
+/** Counts the runs that a process had at its last heartbeat, and whose end it still reported. */
+export function countFinishedActive({ name, active, activeAtMs }: WorkerProcess, past: Past): number {
+  if (!active || activeAtMs === undefined) return 0;
+  let count = 0;
+  for (const { steps } of past.tasks()) {
+    const at = steps.findLastIndex(
+      ({ state, worker, atMs }) => state === 'STARTED' && worker === name && atMs <= activeAtMs,
+    );
+    const [start, end] = [steps[at], steps[at + 1]];
+    if (start !== undefined && end !== undefined && end.atMs >= activeAtMs && !isLeftOpen(start, end)) count += 1;
+  }
+  return count;
 }
 
 /** Returns what the roster knows of a task whose events have left the history. */
@@ -137,7 +161,7 @@ function ranBeside(one: WorkerProcess, other: WorkerProcess): boolean {
   return Math.min(one.lastSeenMs, other.lastSeenMs) - Math.max(one.startedMs, other.startedMs) > MAX_OVERLAP_MS;
 }
 
-function unknownsOf(active: number | null, tasks: readonly UnfinishedTask[]): Unknown[] {
+function unknownsOf({ active, finishedActive = 0 }: WorkerProcess, tasks: readonly UnfinishedTask[]): Unknown[] {
   const ids = tasks.map(({ id }) => id);
   const all = counted('tasks', `${ids.length}`, ids.length, ids);
   if (ids.length >= MAX_TASKS) return [{ ...say`Only the first ${all} of its tasks are listed.`, setting: null }];
@@ -145,7 +169,7 @@ function unknownsOf(active: number | null, tasks: readonly UnfinishedTask[]): Un
   if (active === null && tasks.length === 0)
     return [{ text: 'It sent no heartbeats, and no event shows a task that it had not finished.', setting }];
   const running = tasks.flatMap(({ id, wasRunning }) => (wasRunning ? id : []));
-  if (active === null || active <= running.length) return [];
+  if (active === null || active <= running.length + finishedActive) return [];
   const reported = counted('tasks', pluralize(active, 'running task'), active, running);
   const named = counted('tasks', `${running.length}`, running.length, running);
   const others = 'The others finished just before it left, or their events were not sent or not kept.';

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { Member } from '../../../src/broker/places/members.ts';
-import { departedWorkers } from '../../../src/operations/history/departed-workers.ts';
+import { countFinishedActive, departedWorkers } from '../../../src/operations/history/departed-workers.ts';
 import type { Past } from '../../../src/operations/base/past.ts';
 import type { ReceivedEvent } from '../../../src/events/receiver.ts';
 import { senderOf, type WorkerProcess } from '../../../src/features/history/roster.ts';
@@ -78,6 +78,45 @@ test('after one of two same-named workers dies, events go to the survivor and th
   expect(departedWorkers({ workers } as unknown as Past)).toMatchObject([
     { unknowns: [{ text: expect.stringContaining('Another worker had the same name') }] },
   ]);
+});
+
+test.each([
+  ['ended after it', 1000, { state: 'SUCCESS', atMs: 2500 }, 0],
+  ['ended before it', 1000, { state: 'SUCCESS', atMs: 1500 }, 1],
+  ['started after it', 2100, { state: 'SUCCESS', atMs: 2500 }, 1],
+  ['was ended by another worker', 1000, { state: 'SUCCESS', atMs: 2500, worker: 'other' }, 1],
+])(
+  "the task that a dead worker's last heartbeat counted is unknown unless a run spans it: one that %s",
+  (_, atMs, end, unknowns) => {
+    const worker = { name: 'w', status: 'lost', tasks: [], active: 1, activeAtMs: 2000 } as unknown as WorkerProcess;
+    const steps = [
+      { state: 'STARTED', worker: 'w', atMs },
+      { worker: 'w', ...end },
+    ];
+    const past = { workers: [worker], tasks: () => [{ steps }] } as unknown as Past;
+    worker.finishedActive = countFinishedActive(worker, past);
+    expect(departedWorkers(past)[0]?.unknowns).toHaveLength(unknowns);
+  },
+);
+
+test.each([
+  ['lost online', true],
+  ['lost stopped', true],
+  ['stopped lost', false],
+  ['lost gone', false],
+])('of the processes "%s" of one name, the lost one counts as restarted: %s', (statuses, wasRestarted) => {
+  const workers = statuses
+    .split(' ')
+    .map((status, at) => ({
+      name: 'w',
+      status,
+      tasks: [],
+      active: 0,
+      startedMs: at * 60_000,
+      lastSeenMs: at * 60_000 + 50_000,
+    }));
+  const lost = departedWorkers({ workers } as unknown as Past).find(({ status }) => status === 'lost');
+  expect(lost).toMatchObject({ wasRestarted });
 });
 
 test('a worker restart with the same pid is distinguished from a reconnect', () => {

@@ -56,10 +56,10 @@ function task(pattern: string, more: Partial<TaskSymptoms> = {}) {
   return { tasks: [{ name: 'pay', runs, running: [], latest: null, usual: null, ...more }] };
 }
 
-const death = (seconds: number, isBack = true): Death => ({
+const death = (seconds: number, wasRestarted = true): Death => ({
   name: 'a@h',
   sinceMs: ago(seconds),
-  isBack,
+  wasRestarted,
   tasks: [],
   unknowns: [],
 });

@@ -34,10 +34,11 @@ export const INCIDENT_OPERATIONS = [
     async handle({ app }) {
       const workers = await app.history.departedWorkers();
       return {
-        workers: workers.map(({ sinceMs, isBack, tasks, ...worker }) => ({
+        workers: workers.map(({ sinceMs, isBack, wasRestarted, tasks, ...worker }) => ({
           ...worker,
           since: isoTime(sinceMs),
           is_back: isBack,
+          was_restarted: wasRestarted,
           tasks: tasks.map(({ atMs: _, reason: _reason, wasRunning, ...task }) => ({
             ...task,
             was_running: wasRunning,

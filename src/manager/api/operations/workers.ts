@@ -41,7 +41,7 @@ export const WORKER_OPERATIONS = [
       const missing = new Map(
         lost
           .toReversed()
-          .flatMap((worker) => (worker.isBack || replying.has(worker.name) ? [] : [[worker.name, worker]])),
+          .flatMap((worker) => (worker.wasRestarted || replying.has(worker.name) ? [] : [[worker.name, worker]])),
       );
       const names = [...replying, ...missing.keys()].filter((name) => name === (input.name ?? name)).sort();
       const workers = names.map((name) => {

@@ -45,9 +45,10 @@ function unsent({ entries, beat }: ScheduleOverview, stoppedSinceMs: number | nu
       ? 'A beat has stopped, so its periodic tasks are not sent'
       : 'No beat is running, so no periodic task is sent';
     const summary = lateness === undefined ? cause : `${cause}. ${lateness}`;
-    return [
-      condition('no-beat', first === undefined ? 'warning' : 'critical', { ...extent, summary, next: 'start beat' }),
-    ];
+    // These entries are known only from the beat's last report, which its next start replaces.
+    const mayBeRemoved = entries.every(({ source, canRun }) => source === 'settings' && !canRun);
+    const next = `start beat${mayBeRemoved ? '. If you have removed its periodic tasks, you can then stop it again' : ''}`;
+    return [condition('no-beat', first === undefined ? 'warning' : 'critical', { ...extent, summary, next })];
   }
   if (first === undefined || lateness === undefined) return [];
   // A beat that is stuck, or that was killed and has left its lock behind, makes all of its entries late.

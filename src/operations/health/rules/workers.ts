@@ -39,7 +39,7 @@ export function workerConditions(symptoms: Symptoms): Condition[] {
  * @param parts - the lost tasks for which a chord waits
  */
 function died(deaths: readonly Death[], parts: ReadonlySet<string>, nowMs: number): Condition[] {
-  const [{ name, isBack, sinceMs }] = deaths as [Death];
+  const [{ name, wasRestarted, sinceMs }] = deaths as [Death];
   const tasks = deaths.flatMap((death) => death.tasks);
   const idsIn = (...states: string[]): string[] => [
     ...new Set(tasks.flatMap(({ id, state }) => (states.includes(state) ? id : []))),
@@ -47,7 +47,7 @@ function died(deaths: readonly Death[], parts: ReadonlySet<string>, nowMs: numbe
   const [lost, affected] = [idsIn('LOST'), idsIn('LOST', 'UNKNOWN', 'PENDING').length];
   const recent = deaths.filter((death) => nowMs - death.sinceMs < THRESHOLDS.staleMs);
   const keepsDying = recent.length >= THRESHOLDS.crashes;
-  if (isBack && !keepsDying && affected === 0 && deaths.every(({ unknowns }) => unknowns.length === 0)) return [];
+  if (wasRestarted && !keepsDying && affected === 0 && deaths.every(({ unknowns }) => unknowns.length === 0)) return [];
   const times: Count = { text: `${deaths.length} times`, count: deaths.length, list: 'workers' };
   const harm = taskCount(`${pluralize(lost.length, 'task')} ${lost.length === 1 ? 'was' : 'were'} lost`, lost);
   const details = {
@@ -63,7 +63,7 @@ function died(deaths: readonly Death[], parts: ReadonlySet<string>, nowMs: numbe
   }
   const next =
     lost.length === 0
-      ? `check its log and its tasks. Then ${isBack ? '' : 'start it again, or '}dismiss it`
+      ? `check its log and its tasks. Then ${wasRestarted ? '' : 'start it again, or '}dismiss it`
       : `${remedyFor(lost, parts)}. ${PREVENTION}`;
   return [condition('lost-worker', affected + recent.length > 0 ? 'warning' : 'info', { ...details, next })];
 }
