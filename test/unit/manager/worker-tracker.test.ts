@@ -105,16 +105,14 @@ test.each([
   ['stopped lost', false],
   ['lost gone', false],
 ])('of the processes "%s" of one name, the lost one counts as restarted: %s', (statuses, wasRestarted) => {
-  const workers = statuses
-    .split(' ')
-    .map((status, at) => ({
-      name: 'w',
-      status,
-      tasks: [],
-      active: 0,
-      startedMs: at * 60_000,
-      lastSeenMs: at * 60_000 + 50_000,
-    }));
+  const workers = statuses.split(' ').map((status, at) => ({
+    name: 'w',
+    status,
+    tasks: [],
+    active: 0,
+    startedMs: at * 60_000,
+    lastSeenMs: at * 60_000 + 50_000,
+  }));
   const lost = departedWorkers({ workers } as unknown as Past).find(({ status }) => status === 'lost');
   expect(lost).toMatchObject({ wasRestarted });
 });
