@@ -49,15 +49,11 @@ export const logLines = {
    */
   taskRevoked: (name: string, id: string, byHeader: string | null = null) =>
     `Discarding revoked task: ${task(name, id)}${byHeader === null ? '' : ` (revoked by header: ${byHeader})`}`,
-  taskExpired: (name: string, id: string) => `Discarding revoked task: ${task(name, id)}`,
   /** Logged at warning level. */
   softTimeLimit: (name: string, id: string, seconds: number) =>
     `Soft time limit (${seconds}s) exceeded for ${task(name, id)}`,
   hardTimeLimit: (name: string, id: string, seconds: number) =>
     `Hard time limit (${seconds}s) exceeded for ${task(name, id)}`,
-  /** Logged at error level. */
-  etaUnreadable: (eta: string, reason: string, task: string) =>
-    `Couldn't convert ETA ${eta} to timestamp: ${reason}. Task: ${task}`,
 
   /** Logged at error level, for a task that is not registered. */
   unknownTask: (name: string, body: MessageBody, headers: string | null = null) =>
@@ -78,13 +74,9 @@ export const logLines = {
   /** Logged at critical level. */
   decodeError: (reason: string, body: MessageBody) =>
     `Can't decode message body: ${printable(reason)}\n\nbody: ${formatBody(body)}`,
-  /** Logged at critical level. */
-  ackFailed: (tag: string, reason: string) => `Couldn't ack '${tag}', reason:${reason}`,
-  rejectFailed: (tag: string, reason: string) => `Couldn't reject '${tag}', reason: ${reason}`,
 
   connected: (url: string) => `Connected to ${url}`,
-  pidboxConnected: (url: string) => `pidbox: Connected to ${url}.`,
-  /** Logged at error level. `next` is the result of `tryingAgain` or `nextFailover`, or an empty string. */
+  /** Logged at error level. `next` is the result of `tryingAgain`, or an empty string. */
   cannotConnect: (url: string, reason: string, next: string) =>
     `consumer: Cannot connect to ${url}: ${reason}.\n${next}\n`,
   /** `max` is the maximum number of attempts, or null to retry forever. */
@@ -95,37 +87,14 @@ export const logLines = {
     `Retrying to ${what} a connection to the message broker after a connection loss has been disabled (${setting}=False). Shutting down...`,
   /** Logged at critical level. */
   unrecoverable: (reason: string) => `Unrecoverable error: ${reason}`,
-  nextFailover: () => 'Will retry using next failover.',
   /** Logged at warning level. */
   connectionLost: () => 'consumer: Connection to broker lost. Trying to re-establish the connection...',
   ready: (nodename: string) => `${nodename} ready.`,
-  consuming: (queue: string) => `Started consuming from ${printable(queue)}`,
-  cancelling: (queue: string) => `Canceling queue ${printable(queue)}`,
   restoring: (count: number) => `Restoring ${count} unacknowledged message(s)`,
-  shutdown: (how: 'Warm' | 'Cold' | 'Soft', processName = 'MainProcess') => `worker: ${how} shutdown (${processName})`,
-
-  mingleSearching: () => 'mingle: searching for neighbors',
-  mingleSync: (count: number) => `mingle: sync with ${count} nodes`,
-  mingleComplete: () => 'mingle: sync complete',
-  mingleAlone: () => 'mingle: all alone',
-  gossipMissed: (nodename: string) => `missed heartbeat from ${printable(nodename)}`,
-  /** Logged at debug level. */
-  gossipJoined: (nodename: string) => `${printable(nodename)} joined the party`,
-  gossipLeft: (nodename: string) => `${printable(nodename)} left`,
 
   /** Logged at warning level. */
   taskCancelled: (name: string, id: string) =>
     `Task ${task(name, id)} cannot be acknowledged after a connection loss since late acknowledgement is enabled for it.\nTerminating it instead.\n`,
-  tasksRevoked: (ids: string) => `Tasks flagged as revoked: ${printable(ids)}`,
-  terminating: (id: string, signal: string) => `Terminating ${printable(id)} (${signal})`,
-  rateLimitSet: (name: string, limit: string) => `New rate limit for tasks of type ${name}: ${limit}.`,
-  rateLimitsOff: (name: string) => `Rate limits disabled for tasks of type ${name}`,
-  timeLimitsSet: (name: string, soft: string, hard: string) =>
-    `New time limits for tasks of type ${name}: soft=${soft} hard=${hard}`,
-  noSuchCommand: (name: string) => `No such control command: ${printable(name)}`,
-  commandFailed: (reason: string) => `Control command error: ${reason}`,
-  scalingUp: (count: number) => `Scaling up ${count} processes.`,
-  scalingDown: (count: number) => `Scaling down ${count} processes.`,
 
   beatStarting: () => 'beat: Starting...',
   beatStopping: () => 'beat: Shutting down...',
