@@ -318,7 +318,7 @@ export class JobGate {
   }
 
   #report(id: string, error: unknown): void {
-    this.#ports.logger.error(`Job ${id}: its final state could not be recorded`, { error });
+    this.#ports.logger.error(`Job ${id}: its state could not be recorded`, { error });
   }
 }
 
