@@ -173,17 +173,20 @@ export class QueuedRevokes {
     while (!signal.aborted && (this.#isStale || this.#unchecked.revokes.size > 0)) {
       this.#isStale = false;
       const pauseMs = await this.#advance().catch((error: unknown) => this.#failed(error));
+      if (pauseMs === 0)
+        this.#outageLog.recovered(
+          (seconds) => `Searching the queues for revoked tasks works again, after ${seconds} s`,
+        );
       await sleep(pauseMs, signal);
     }
     this.#isSearching = false;
   }
 
-  /** Returns the milliseconds until the next call. */
+  /** Returns the milliseconds until the next call: 0 if the revokes that it has read are checked. */
   async #advance(): Promise<number> {
     const { redis, settings, config } = this.#options;
     const unchecked = await this.#read();
     const queues = [...unchecked.checks.keys()];
-    this.#outageLog.recovered((seconds) => `Searching the queues for revoked tasks works again, after ${seconds} s`);
     if (unchecked.revokes.size === 0) return 0;
     const lock = settings.keys.revokeSearch(queueGroup(queues), 'check');
     if ((await redis.command('SET', lock, 1, 'NX', 'PX', LOCK_MS)) === null)

@@ -81,8 +81,9 @@ export class RevokeSearch {
       this.#terms = consumed === null ? terms : new Set();
       try {
         isDone = consumed !== null && (await this.#advance(consumed, [...terms]));
-        this.#outageLog.recovered((seconds) => `Searching Redis for revoked tasks works again, after ${seconds} s`);
         if (!isDone) await sleep(POLL_MS, signal);
+        else
+          this.#outageLog.recovered((seconds) => `Searching Redis for revoked tasks works again, after ${seconds} s`);
       } catch (error) {
         for (const text of terms) this.#terms.add(text);
         this.#report(error);

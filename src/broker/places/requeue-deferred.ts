@@ -40,9 +40,9 @@ export async function requeueDeferred(
         expected: entry,
       }));
       returned += (await REQUEUE.run(redis, repeatable(keys), keys, { owner, to: 'front', messages })).count;
-      // The script has removed the requeued messages from the set `owner`. Remove the missing and invalid ones too, or
-      // the loop below would find them forever. Do not remove the whole chunk: a worker that has just started may
-      // already have fetched a requeued message and added it to the set again.
+      // Remove the missing and invalid ones from `owner`, or the loop below would find them forever. Invalid ones stay in
+      // `unacked`, and the sweep makes dead letters of them. Do not remove the whole chunk: a worker that has just
+      // started may already have fetched a requeued message and added it to the set again.
       const leftover = [...missing, ...unrestorable.map(({ field }) => field)];
       if (leftover.length > 0) await redis.command('ZREM', owner, ...leftover);
     }

@@ -25,9 +25,9 @@ beforeEach(() => {
   [workers, ran] = [[], []];
 });
 
-async function start(): Promise<Worker> {
+async function start(lines: string[] = []): Promise<Worker> {
   const app = new Celeriac('test', settings);
-  app.configure({ logger: keepingLogger() });
+  app.configure({ logger: keepingLogger(lines) });
   app.task('note', (name: string) => void ran.push(name));
   const worker = testWorker(app, { nodename: `w${workers.length}@h` });
   workers.push(worker);
@@ -123,4 +123,24 @@ test('only the latest worker_revokes_max revokes and revoked messages are rememb
   await client.control.resumeQueue('celery', { timeout: 60 });
   expect(await drained()).toEqual(['id-0', 'id-1']);
   expect(await redis.command('ZCARD', 'celeriac:revoke-log')).toBe(40);
+});
+
+test('a search that keeps failing is logged once, and its recovery only when it has succeeded', async () => {
+  const lines: string[] = [];
+  const about = (level: string, text: string): string[] =>
+    lines.filter((line) => line.startsWith(level) && line.includes(text));
+  await redis.command('ACL', 'SETUSER', 'searcher', 'on', '>secret', '~*', '&*', '+@all');
+  settings = { ...settings, brokerUrl: String(settings['brokerUrl']).replace('//', '//searcher:secret@') };
+  await start(lines);
+  await client.control.pauseQueue('celery', { timeout: 60 });
+  await client.sendTask('note', { args: ['revoked'], taskId: 'a' });
+  await redis.command('ACL', 'SETUSER', 'searcher', '-set');
+  await revoke('a');
+  await until('a second failure', () => about('', 'Cannot search the queues').length >= 2);
+  expect(about('ERROR', 'Cannot search the queues')).toHaveLength(1);
+  expect(about('INFO', 'revoked tasks works again')).toEqual([]);
+
+  await redis.command('ACL', 'SETUSER', 'searcher', '+set');
+  await checked();
+  await until('the recovery', () => about('INFO', 'Searching the queues for revoked tasks works again').length === 1);
 });
