@@ -128,11 +128,10 @@ async function runCamera(app: Celeriac, spec: string, flags: EventFlags): Promis
   );
   await signalled(['SIGINT', 'SIGTERM'], app.logger);
   stopController.abort();
-  await snapshotLoop;
+  await Promise.all([snapshotLoop, receiver.stop()]);
   // Call the user's `--camera` function once more before exiting, so that it sees the events that arrived after its
   // last periodic call.
   await camera(state);
-  await receiver.stop();
 }
 
 async function loadCamera(spec: string): Promise<Camera> {

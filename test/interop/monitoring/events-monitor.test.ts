@@ -96,6 +96,14 @@ test('events --camera periodically calls a function with the cluster state', asy
   expect(await shooting.stop()).toBe(0);
 });
 
+test('events --camera logs the errors of the camera, and exits with an error if its last call fails', async () => {
+  const camera = join(tempFolder(), 'camera.mjs');
+  writeFileSync(camera, `export default () => { throw new Error('no film'); };`);
+  const args = [main, '-b', broker, 'events', '--camera', camera, '-F', '0.1'];
+  const shooting = await launch(process.execPath, args, env, /The camera failed: no film[^]*The camera failed/u);
+  expect(await shooting.stop()).toBe(69);
+});
+
 test('events --camera --detach runs in the background until SIGTERM', async () => {
   const folder = tempFolder();
   const [camera, film, pidfile] = [join(folder, 'camera.mjs'), join(folder, 'film'), join(folder, 'pid')];
