@@ -304,7 +304,7 @@ export class CircuitOpenError extends CeleriacError {
   }
 }
 
-shareErrorClasses({
+export const ERROR_CLASSES: Readonly<Record<string, { readonly prototype: CeleriacError }>> = {
   CeleriacError,
   ConfigError,
   DecodeError,
@@ -331,4 +331,5 @@ shareErrorClasses({
   UnauthenticatedError,
   ForbiddenError,
   CircuitOpenError,
-});
+};
+shareErrorClasses(ERROR_CLASSES);

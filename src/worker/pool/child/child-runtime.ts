@@ -7,7 +7,7 @@ import type { KeyValue } from '../../../backend/key-value.ts';
 import type { StoredProgress } from '../../../backend/progress.ts';
 import type { CoreApp } from '../../../client/app.ts';
 import { baseRuntime } from '../../../client/local-runtime.ts';
-import { BackendError, CeleriacError, EncodeError } from '../../../errors.ts';
+import { CeleriacError, ERROR_CLASSES } from '../../../errors.ts';
 import type { Logger } from '../../../log.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import type { TaskRuntime } from '../../../tasks/context/context.ts';
@@ -95,10 +95,9 @@ export function callErrorOf(error: unknown): CallError {
   return { code: error instanceof CeleriacError ? error.code : null, name, message };
 }
 
+/** Restores the error's class too, so that `instanceof` gives the same answer in every pool. */
 function errorOf({ code, name, message }: CallError): Error {
-  if (code === 'CELERIAC_ENCODE') return new EncodeError(message);
-  if (code === 'CELERIAC_BACKEND') return new BackendError(message);
   const error = code === null ? new Error(message) : new CeleriacError(code, message);
-  error.name = name;
-  return error;
+  if (code !== null) Object.setPrototypeOf(error, (ERROR_CLASSES[name] ?? CeleriacError).prototype);
+  return Object.assign(error, { name });
 }
