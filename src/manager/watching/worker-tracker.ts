@@ -158,6 +158,7 @@ export class WorkerTracker {
     Object.assign(process, {
       status: 'online',
       tasks: null,
+      finishedActive: 0,
       leftByMs: null,
       lastSeenMs: Math.max(process.lastSeenMs, atMs),
     });

@@ -27,7 +27,7 @@ function world({ software = 'py-celery', isSolo = false, hasHeartbeats = true } 
     tracker = new WorkerTracker(structuredClone(tracker.processes), (state.now += downSeconds) * 1000);
   };
   expect(statusesAfter(20)).toEqual(['online']);
-  return { state, round, statusesAfter, restartManager };
+  return { state, round, statusesAfter, restartManager, processes: () => tracker.processes };
 }
 
 const lease = (isAlive: boolean): Member[] => [{ node: 'w', liveness: isAlive ? 'alive' : 'dead' } as Member];
@@ -52,6 +52,16 @@ test('an unresponsive solo worker is marked silent rather than lost, and online 
   expect(statusesAfter(100)).toEqual(['silent']);
   state.isUp = true;
   expect(statusesAfter(1)).toEqual(['online']);
+});
+
+test('a silent worker that replies again loses what was noted about its tasks', () => {
+  const { state, statusesAfter, processes } = world({ isSolo: true });
+  state.isUp = false;
+  expect(statusesAfter(100)).toEqual(['silent']);
+  for (const process of processes()) Object.assign(process, { tasks: [], finishedActive: 1 });
+  state.isUp = true;
+  statusesAfter(1);
+  expect(processes()).toMatchObject([{ tasks: null, finishedActive: 0 }]);
 });
 
 test('a celeriac worker is not reported as lost while it renews its lease', () => {
