@@ -10,8 +10,22 @@ import { CleanupScopes } from './cleanup-scopes.mjs';
 const BUILT_INS = `Array, ArrayBuffer, BigInt, Boolean, Buffer, DataView, Error, JSON, Map, Math, Number, Object, Promise,
   Reflect, RegExp, Set, String, Symbol, Uint8Array, WeakMap`;
 
+/**
+ * With NODE_EXTRA_CA_CERTS, each start of Node.js parses all certificates, which can triple its start-up time.
+ * So only the tests that install packages from a registry pass it on.
+ */
+const EXTRA_CERTIFICATES = process.env.NODE_EXTRA_CA_CERTS;
+const INSTALLS_PACKAGES = /\/test\/interop\/(?:docs|examples)\//u;
+
 export default class Environment extends TestEnvironment {
   #cleanups = new CleanupScopes();
+
+  constructor(config, context) {
+    if (EXTRA_CERTIFICATES !== undefined && INSTALLS_PACKAGES.test(context.testPath))
+      process.env.NODE_EXTRA_CA_CERTS = EXTRA_CERTIFICATES;
+    else delete process.env.NODE_EXTRA_CA_CERTS;
+    super(config, context);
+  }
 
   async setup() {
     await super.setup();
