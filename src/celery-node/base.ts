@@ -46,11 +46,9 @@ export class Base {
   async isReady(): Promise<void> {
     const { target, connection } = brokerSettings(this.app.config, 'write');
     const redis = openRedis(target, connection);
-    try {
-      await Promise.all([redis.command('PING'), this.app.backend()]);
-    } finally {
-      await redis.close();
-    }
+    await redis.command('PING').finally(() => redis.close());
+    // A client's backend connects on first use, so opening it proves nothing.
+    await (await this.app.backend()).redis?.command('PING');
   }
 
   /** Sends pending messages and closes the connections. Idempotent. */
