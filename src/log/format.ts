@@ -122,11 +122,11 @@ function fieldNamed(name: string): (record: LogRecord) => string {
 function textFormat(template: string, dateFormat: string | null = null): Render {
   const pieces: ((record: LogRecord) => string)[] = [];
   let end = 0;
-  for (const match of template.matchAll(/%(?:\((\w+)\)(-?)(\d*)(?:\.\d+)?[sdfi]|(%))/g)) {
+  for (const match of template.matchAll(/%(?:\((\w+)\)(-?)(\d*)(?:\.(\d+))?([sdfi])|%)/g)) {
     const literal = template.slice(end, match.index);
     if (literal) pieces.push(() => literal);
     end = match.index + match[0].length;
-    const [, name, left, width] = match;
+    const [, name, left, width = '', precision, type = 's'] = match;
     if (name === undefined) {
       pieces.push(() => '%');
       continue;
@@ -135,10 +135,8 @@ function textFormat(template: string, dateFormat: string | null = null): Render 
       name === 'asctime' && dateFormat !== null
         ? ({ timeMs }: LogRecord) => strftime(dateFormat, new Date(timeMs))
         : (attributeNamed(name) ?? fieldNamed(name));
-    const columns = Number(width || 0);
-    pieces.push(
-      columns === 0 ? read : (record) => (left ? read(record).padEnd(columns) : read(record).padStart(columns)),
-    );
+    const isPlain = type === 's' && width === '' && precision === undefined;
+    pieces.push(isPlain ? read : (record) => convert(read(record), type, left === '-', width, precision));
   }
   const rest = template.slice(end);
   if (rest) pieces.push(() => rest);
@@ -147,6 +145,15 @@ function textFormat(template: string, dateFormat: string | null = null): Render 
     for (const piece of pieces) line += piece(record);
     return record.fields.error === undefined ? line : line + sanitizeMultiline(`\n${errorText(record.fields.error)}`);
   };
+}
+
+/** Applies a conversion such as `03d`, `.3f` or `-5.5s`. Text that is not a number is only cut by `s`, and padded. */
+function convert(value: string, type: string, isLeft: boolean, width: string, precision?: string): string {
+  const isNumber = type !== 's' && /^\d+(?:\.\d+)?$/.test(value);
+  let text = type === 's' ? value.slice(0, Number(precision ?? Infinity)) : value;
+  if (isNumber)
+    text = type === 'f' ? Number(value).toFixed(Math.min(Number(precision ?? 6), 100)) : value.replace(/\..*/, '');
+  return isLeft ? text.padEnd(Number(width)) : text.padStart(Number(width), isNumber && width[0] === '0' ? '0' : ' ');
 }
 
 /**
