@@ -11,6 +11,7 @@ import { anonNodename } from '../../protocol/nodename.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
+import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 import { readAnyBody } from '../base/message-body.ts';
 import { queueListWarning, list, seconds, wholeNumber } from '../base/options.ts';
 import { print, warn } from '../base/printing.ts';
@@ -102,6 +103,7 @@ function parseQueueRenames(queues: readonly string[] = []): Map<string, string> 
   return new Map(
     queues.map((queue) => {
       const [name = '', other = name] = queue.split(':').map((part) => part.trim());
+      if (name === '' || other === '') throw new CommandError(EX_USAGE, `error: -Q: "${queue}" lacks a queue name`);
       return [name, other];
     }),
   );
