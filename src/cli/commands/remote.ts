@@ -230,12 +230,9 @@ function printCommands(kind: CommandKind, known: readonly CommandInfo[], isJson:
     print(JSON.stringify(known.map(({ name, signature = '', help }) => ({ name, signature, help }))));
     return;
   }
-  const rows = known.map(({ name, signature, help }) => [
-    signature === undefined ? name : `${name} ${signature}`,
-    help,
-  ]);
   print(`${kind === 'inspect' ? 'Inspect' : 'Control'} Commands:`);
-  for (const [preview = '', help = ''] of rows) {
+  for (const { name, signature, help } of known) {
+    const preview = signature === undefined ? name : `${name} ${signature}`;
     print(preview.length > 32 ? `  ${preview}\n${' '.repeat(36)}${help}` : `  ${preview.padEnd(34)}${help}`);
   }
 }

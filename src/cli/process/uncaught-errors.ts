@@ -15,7 +15,7 @@ import { findCurrentTask } from '../../tasks/context/context.ts';
 import { flushTelemetry } from '../../tasks/tracing/flush.ts';
 
 /** @param beforeExit - called while the log is still open. */
-export function handleUncaughtErrors(logger: RootLogger, beforeExit?: () => void): () => void {
+export function handleUncaughtErrors(logger: RootLogger, beforeExit?: () => void): void {
   const report = (what: string, error: unknown): void => {
     const task = findCurrentTask();
     if (task === undefined) {
@@ -29,12 +29,6 @@ export function handleUncaughtErrors(logger: RootLogger, beforeExit?: () => void
     const { id } = task.request;
     logger.error(`${what} left behind by task ${task.name}[${id}]`, { error, task_id: id, task_name: task.name });
   };
-  const onRejection = (reason: unknown): void => report('Unhandled rejection', reason);
-  const onException = (error: unknown): void => report('Uncaught exception', error);
-  process.on('unhandledRejection', onRejection);
-  process.on('uncaughtException', onException);
-  return () => {
-    process.off('unhandledRejection', onRejection);
-    process.off('uncaughtException', onException);
-  };
+  process.on('unhandledRejection', (reason) => report('Unhandled rejection', reason));
+  process.on('uncaughtException', (error) => report('Uncaught exception', error));
 }
