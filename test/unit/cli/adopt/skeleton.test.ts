@@ -5,7 +5,7 @@ import { builtinModules } from 'node:module';
 import { typeIncluding } from '../../../../src/cli/adopt/default-types.ts';
 import { outlineChanges } from '../../../../src/cli/adopt/moved-tasks.ts';
 import { UNTRANSLATED } from '../../../../src/cli/adopt/skeleton.ts';
-import { identifier, isGlobal } from '../../../../src/cli/adopt/typescript.ts';
+import { identifier, isGlobal, literal } from '../../../../src/cli/adopt/typescript.ts';
 
 test('adopt knows each global of Node.js that a generated name could hide', () => {
   const program = 'Object.getOwnPropertyNames(globalThis).join()';
@@ -31,4 +31,8 @@ test('a new untranslated option outdates a moved task, unless the lock file has 
   const now = { [UNTRANSLATED]: 'pydantic' };
   expect(outlineChanges({ [UNTRANSLATED]: 'none' }, now)).toHaveLength(1);
   expect(outlineChanges({}, now)).toEqual([]);
+});
+
+test('a literal stays on one line, even if it contains Unicode line separators', () => {
+  expect(literal(['plain', 'a\u2028b\u2029\n'])).toBe(String.raw`['plain', "a\u2028b\u2029\n"]`);
 });

@@ -49,7 +49,8 @@ test('a logger returned by a setupLogging receiver replaces the default logger, 
     throw new Error('made');
   });
   logger.warn('hello');
-  expect(lines).toEqual(['WARNING hello']);
+  logger.critical('the end');
+  expect(lines).toEqual(['WARNING hello', 'CRITICAL the end']);
   expect(calls).toEqual(['info']);
   await logger.close();
 });
