@@ -13,6 +13,10 @@ test.each<[format: string, date: [number, number, number, number, number, number
   ],
   ['%j %U %W %G-W%V-%u', [2027, 0, 1, 0, 0, 0], '001 00 00 2026-W53-5'],
   ['%j %U %W %G-W%V-%u', [2024, 11, 30, 0, 0, 0], '365 52 53 2025-W01-1'],
+  ['%C %g|%k|%w%n%t', [2027, 0, 1, 7, 0, 0], '20 26| 7|5\n\t'],
+  // The tests run in New York's time zone.
+  ['%s %z %Z', [2026, 0, 5, 7, 8, 9], '1767614889 -0500 EST'],
+  ['%z %Z', [2026, 6, 4, 1, 2, 3], '-0400 EDT'],
   ['100%% %Q %', [2026, 0, 1, 0, 0, 0], '100% %Q %'],
 ])('strftime("%s") formats %j as Python does', (format, date, expected) => {
   expect(strftime(format, new Date(...date))).toBe(expected);

@@ -4,6 +4,7 @@ import { Writable } from 'node:stream';
 import winston from 'winston';
 import { setUpLogging } from '../../../src/cli/process/logging-signals.ts';
 import type { Logger } from '../../../src/log.ts';
+import { flushCustomLogger } from '../../../src/log/flush.ts';
 import { fromWinston } from '../../../src/log/winston.ts';
 import { signals } from '../../../src/signals/signals.ts';
 
@@ -61,4 +62,13 @@ test('a worker uses the winston logger that a setupLogging receiver returns', as
   off();
   used.warn('hello');
   expect(lines).toEqual([{ level: 'warn', message: 'hello' }]);
+});
+
+test('a line that is logged after the flush is dropped, and does not crash the process', async () => {
+  const { logger, lines } = keeping();
+  logger.info('last');
+  await flushCustomLogger(logger);
+  logger.info('too late');
+  await new Promise(setImmediate);
+  expect(lines).toEqual([{ level: 'info', message: 'last' }]);
 });
