@@ -8,7 +8,7 @@
  *   /metrics  Prometheus text format; the previous response if the worker is too busy to produce a new one in time
  */
 import { readlinkSync } from 'node:fs';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { constants, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
@@ -29,7 +29,6 @@ const METRICS_TIMEOUT_MS = 2000;
 const REQUEST_TIMEOUT_MS = 5000;
 
 const { healthPort, metricsPort, host, shared } = workerData as ProbeThreadData;
-const servers: Server[] = [];
 let beat = Atomics.load(shared, BEAT);
 let beatAt = performance.now();
 let watchedAt = performance.now();
@@ -120,7 +119,6 @@ async function listen(port: number, hasHealth: boolean, hasMetrics: boolean): Pr
   // Close idle sockets, so that a client that never reads its response cannot occupy one of the limited connections.
   server.timeout = 2 * REQUEST_TIMEOUT_MS;
   server.maxConnections = 100;
-  servers.push(server);
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
     server.listen({ port, ...(host === null ? {} : { host }) }, resolve);
@@ -142,20 +140,7 @@ parentPort?.on('message', (command: ProbeCommand) => {
     const resolves = waiting;
     waiting = [];
     for (const resolve of resolves) resolve();
-    return;
-  }
-  if (command.kind === 'warning') {
-    warning = command.text;
-    return;
-  }
-  for (const server of servers) {
-    server.close();
-    server.closeAllConnections();
-  }
-  clearInterval(watching);
-  // Stop the message port from keeping this thread alive, so that the thread exits. `unref` is used because Deno's
-  // `parentPort` has no `close`.
-  parentPort?.unref();
+  } else warning = command.text;
 });
 
 /**
@@ -173,7 +158,7 @@ function raisePriority(): void {
 }
 
 raisePriority();
-const watching = setInterval(watch, 500);
+setInterval(watch, 500);
 try {
   await start();
 } catch (error) {

@@ -1,6 +1,7 @@
 /**
  * Starts and controls the probe thread from the worker's main thread. The worker uses shared memory to signal that its
- * event loop is running and whether it is consuming. It sends the metrics when the thread requests them.
+ * event loop is running and whether it is consuming. It sends the metrics when the thread requests them. The thread
+ * ends with the process, so the probes also answer during a shutdown.
  */
 import { Worker as Thread } from 'node:worker_threads';
 import { ConfigError } from '../../errors.ts';
@@ -15,7 +16,7 @@ import {
   type ProbeReport,
   type ProbeThreadData,
 } from './protocol.ts';
-import { setInterval, setTimeout } from '../../util/async/timers.ts';
+import { setInterval } from '../../util/async/timers.ts';
 
 export interface ProbeOptions {
   readonly healthPort: number | null;
@@ -37,7 +38,6 @@ export class Probes {
   readonly #options: ProbeOptions;
   readonly #shared = new Int32Array(new SharedArrayBuffer(SHARED_LENGTH * 4));
   #thread: Thread | undefined;
-  #timer: NodeJS.Timeout | undefined;
 
   constructor(options: ProbeOptions) {
     this.#options = options;
@@ -51,8 +51,7 @@ export class Probes {
   async start(): Promise<{ readonly healthPort: number | null; readonly metricsPort: number | null }> {
     const { healthPort, metricsPort, host, loopBlockLimitSeconds, logger } = this.#options;
     Atomics.store(this.#shared, BLOCK_LIMIT_SECONDS, Math.ceil(Math.min(loopBlockLimitSeconds, 2 ** 31 - 1)));
-    this.#timer = setInterval(() => this.#beat(), BEAT_MS);
-    this.#timer.unref();
+    setInterval(() => this.#beat(), BEAT_MS).unref();
     const workerData: ProbeThreadData = { healthPort, metricsPort, host, shared: this.#shared };
     const thread = new Thread(siblingModule('./probe-thread', import.meta.url), {
       workerData,
@@ -82,18 +81,6 @@ export class Probes {
     const warning = this.#options.warning();
     if (warning !== undefined && this.#thread !== undefined)
       this.#post(this.#thread, { kind: 'warning', text: warning });
-  }
-
-  async stop(): Promise<void> {
-    const thread = this.#thread;
-    clearInterval(this.#timer);
-    this.#thread = undefined;
-    if (thread === undefined) return;
-    const exited = new Promise<void>((resolve) => thread.once('exit', () => resolve()));
-    this.#post(thread, { kind: 'stop' });
-    const timer = setTimeout(() => void thread.terminate(), 1000);
-    await exited;
-    clearTimeout(timer);
   }
 
   #beat(): void {

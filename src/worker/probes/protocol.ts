@@ -24,5 +24,4 @@ export type ProbeReport =
 
 export type ProbeCommand =
   | { readonly kind: 'metrics'; readonly text: string; readonly contentType: string }
-  | { readonly kind: 'warning'; readonly text: string }
-  | { readonly kind: 'stop' };
+  | { readonly kind: 'warning'; readonly text: string };

@@ -82,10 +82,6 @@ export class Request {
     this.hostname = fields.hostname;
   }
 
-  get phase(): Phase {
-    return this.#phase;
-  }
-
   get ack(): Ack {
     return this.#ack;
   }
