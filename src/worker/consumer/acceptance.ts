@@ -50,7 +50,7 @@ export class Acceptance {
     const earlier = await checkEarlierSuccess(request, this.#ports.settlement.ports);
     if (earlier === 'none') {
       this.#storeStarted(request);
-      return true;
+      return request.delivery.whenHoldSent();
     }
     request.takeAck();
     await (earlier === 'again' ? request.delivery.requeue() : request.delivery.ack());
