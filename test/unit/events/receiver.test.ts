@@ -2,9 +2,11 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { FanoutChannels } from '../../../src/broker/base/fanout.ts';
 import { EventReceiver, type ReceivedEvent } from '../../../src/events/receiver.ts';
 import type { MessageListener, SubscriberPort } from '../../../src/redis/base/port.ts';
+import { compress } from '../../../src/protocol/compression/compression.ts';
 import { acceptSet } from '../../../src/protocol/serializers/serializers.ts';
 import { LamportClock } from '../../../src/util/values/lamport-clock.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
+import { until } from '../../support/until.ts';
 
 let log: string[];
 let events: ReceivedEvent[];
@@ -122,4 +124,13 @@ test('an error in an event handler is logged, and the next event is still delive
   publish(envelope([event({ type: 'task-bad' }), event()]));
   expect(log).toEqual(['ERROR A handler of task-bad failed: mine']);
   expect(events).toHaveLength(1);
+});
+
+test('the receiver delivers an event that is compressed with zstd, and drops a corrupt one', async () => {
+  const { data: body, contentType: compression } = await compress(JSON.stringify(event({ n: 1 })), 'zstd');
+  for (const bytes of [Buffer.from('corrupt'), body])
+    publish(JSON.stringify({ ...JSON.parse(envelope('')), body: bytes.toString('base64'), headers: { compression } }));
+  await until('both are handled', () => events.length + log.length === 2);
+  expect(events).toMatchObject([{ type: 'worker-heartbeat', n: 1 }]);
+  expect(log).toEqual([expect.stringMatching(/^WARNING An event can't be read .*zstd/)]);
 });

@@ -23,3 +23,29 @@ test.each([
   await strategy(delivery, { envelope: envelope as never, headers: { ...headers, eta }, body, utc: false });
   expect(admitted.map(({ etaMs }) => etaMs)).toEqual([Date.parse(instant)]);
 });
+
+test("a map of another worker's task releases its memory and reports the error if it cannot be requeued", async () => {
+  const { type, delivery, envelope, headers, body } = makeRequest({
+    message: { kwargs: { task: { task: 'py.add' } } },
+  }).request;
+  const calls: string[] = [];
+  const strategy = createStrategy(
+    { ...type, definition: { ...type.definition, name: 'celery.map' } },
+    {
+      gates: { admit: () => void calls.push('admitted') },
+      memory: {
+        load: (request) => Boolean((request.body = body)),
+        left: () => void calls.push('released'),
+      },
+      hostname: 'node@h',
+      timezone: 'UTC',
+      readBody: () => body,
+      isRegistered: () => false,
+      leave: (_delivery, task) => Promise.reject(new Error(`cannot requeue ${task}`)),
+    },
+  );
+  await expect(strategy(delivery, { envelope: envelope as never, headers, body })).rejects.toThrow(
+    'cannot requeue py.add',
+  );
+  expect(calls).toEqual(['released']);
+});

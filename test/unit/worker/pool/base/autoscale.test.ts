@@ -76,3 +76,14 @@ test('the autoscaler applies a new range immediately', () => {
   scaler.update({ max: 6, min: 5 });
   expect([size(), scaler.info()]).toEqual([5, { max: 6, min: 5, current: 5, qty: 4 }]);
 });
+
+test('a stopped autoscaler no longer shrinks the pool', () => {
+  const { scaler, clock, size, hold } = rig(4, 1);
+  scaler.start();
+  hold(3);
+  clock.advance(30_000);
+  hold(0);
+  scaler.stop();
+  clock.advance(120_000);
+  expect([size(), clock.pending]).toEqual([3, 0]);
+});

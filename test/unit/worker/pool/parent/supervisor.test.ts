@@ -236,3 +236,15 @@ test('stop() asks idle children to exit and kills busy children', async () => {
   expect(made[0]?.sent).not.toContain(FRAME.exit);
   expect(pids(crew)).toEqual([]);
 });
+
+test('stop() kills a child that has not exited seven seconds after it was asked to', async () => {
+  const { crew, made, clock } = await started();
+  const hanging = made[0] as FakeChild;
+  hanging.send = () => undefined;
+  const stopped = crew.stop();
+  clock.advance(6999);
+  expect(hanging.signals).toEqual([]);
+  clock.advance(1);
+  await stopped;
+  expect(hanging.signals).toEqual(['SIGKILL']);
+});
