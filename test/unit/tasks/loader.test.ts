@@ -49,6 +49,8 @@ const modules: Record<string, string> = {
     '{"name": "@scope/esm-only", "type": "module", "exports": {".": {"types": "./x.d.ts", "import": {"node": "./a.js"}}, "./sub": {"import": "./b.js"}}}',
   'node_modules/@scope/esm-only/a.js': `export const app = ${app('import only')};`,
   'node_modules/@scope/esm-only/b.js': `export const app = ${app('import only/sub')};`,
+  '../node_modules/hoisted/package.json': '{"type": "module", "exports": {"import": "./a.js"}}',
+  '../node_modules/hoisted/a.js': `export const app = ${app('import only, in a parent directory')};`,
   'empty.mjs': '',
   'no-app.mjs': 'export const add = () => 0; export const x = 1;',
   'throws.mjs': `throw new TypeError('at the top');`,
@@ -89,6 +91,7 @@ const specs = [
   ['my-package/sub', 'package/sub'],
   ['@scope/esm-only', 'import only'],
   ['@scope/esm-only/sub', 'import only/sub'],
+  ['hoisted', 'import only, in a parent directory'],
 ] as const;
 
 const failing = [

@@ -238,6 +238,14 @@ describe('the arguments of a retry', () => {
     expect(definition.bind(next.args, next.kwargs)).toEqual([2]);
   });
 
+  test('keep a snake_case keyword that belongs to **kwargs, although a parameter has its camelCase name', () => {
+    const handler = (versionId: number, rest: object) => [versionId, rest];
+    const { definition } = bench(handler, { params: ['versionId', '**rest'] });
+    const request = { args: [], kwargs: { versionId: 1, version_id: 9 } };
+    const next = nextArguments({ args: [2], kwargs: null }, request, definition.parameters);
+    expect(definition.bind(next.args, next.kwargs)).toEqual([2, { version_id: 9 }]);
+  });
+
   describe('with a schema', () => {
     const open = z.object({ id: z.number(), itemCount: z.number() });
     const closed = open.transform((input) => input);

@@ -144,3 +144,12 @@ describe('the task registry', () => {
     expect(missing('x'.repeat(1_000_000))).toBeInstanceOf(NotRegisteredError);
   });
 });
+
+test("a task with a schema receives a job's checkpoint only if the schema has a key for it", () => {
+  const kwargs = { id: 1, _job_metadata: { job_type: 'import' }, resume_from_checkpoint: { at: 3 } };
+  const bound = (args: z.ZodType): unknown => defineTask('tasks.import', { args }, () => null).bind([], kwargs);
+  expect(bound(z.strictObject({ id: z.number() }))).toEqual([{ id: 1 }]);
+  expect(bound(z.strictObject({ id: z.number(), resume_from: z.unknown() }))).toEqual([
+    { id: 1, resume_from: { at: 3 } },
+  ]);
+});

@@ -159,3 +159,10 @@ describe('a name that a minifier may have replaced', () => {
     expect(() => checkKeyNames('t', 'by', 3, define('e=>e'))).toThrow(/arguments \((?!its parameters)/);
   });
 });
+
+test('a key of several arguments is invalid if they are too long together, and the reason names all of them', () => {
+  const half = 'x'.repeat(MAX_KEY_LENGTH / 2);
+  const read = keyReader(['tenant_id', 'page'], task);
+  expect(read([half, {}, half.slice(1)], {})).toBe(`${half},${half.slice(1)}`);
+  expect(reasonOf(read([half, {}, half], {}))).toContain('tenant_id, page');
+});
