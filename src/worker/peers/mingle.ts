@@ -7,7 +7,7 @@
  * time. Monotonic times are not comparable between hosts, and keeping an id too long is less harmful than dropping it
  * too early.
  */
-import { PythonError } from '../../protocol/exceptions.ts';
+import { PythonError, pyStr } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
@@ -76,7 +76,7 @@ export function readRevoked(revoked: unknown): Map<string, number> {
     const time: unknown = Array.isArray(value) ? value[0] : value;
     if (typeof time !== 'number')
       throw new PythonError('ValueError', [
-        `Expecting float timestamp, got type ${pyType(time)} with value: ${pyRepr(time)}`,
+        `Expecting float timestamp, got type ${pyType(time)} with value: ${pyStr([time])}`,
       ]);
     times.set(id, time);
   }
@@ -100,6 +100,6 @@ function asFloat(time: number): number {
 
 function pyType(value: unknown): string {
   const names: Readonly<Record<string, string>> = { string: 'str', boolean: 'bool', bigint: 'int' };
-  const name = value === null ? 'NoneType' : (names[typeof value] ?? 'dict');
+  const name = value === null ? 'NoneType' : Array.isArray(value) ? 'list' : (names[typeof value] ?? 'dict');
   return `<class '${name}'>`;
 }

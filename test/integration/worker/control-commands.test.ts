@@ -75,3 +75,14 @@ test('pool_restart replies with an error if the tasks run in the process of the 
   expect(await ask('pool_restart')).toEqual({ error: expect.stringContaining('pool async cannot be restarted') });
   expect(lines).toContain('ERROR The pool could not be restarted');
 });
+
+test.each<[time: unknown, text: string]>([
+  ['soon', "<class 'str'> with value: soon"],
+  [null, "<class 'NoneType'> with value: None"],
+  [[[1]], "<class 'list'> with value: [1]"],
+  [{}, "<class 'dict'> with value: {}"],
+])("hello replies with Python's ValueError for the revocation time %j", async (time, text) => {
+  expect(await ask('hello', { from_node: 'other@h', revoked: { id: time } })).toEqual({
+    error: `ValueError("Expecting float timestamp, got type ${text}")`,
+  });
+});
