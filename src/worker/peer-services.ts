@@ -170,7 +170,7 @@ export class PeerServices {
           return this.#discovery.joined();
         },
         left: (name) => this.#discovery.left(name),
-        handlers: { task: (action) => app.signature(action as WireSignature).applyAsync() },
+        handlers: { task: async (action) => app.signature(action as WireSignature).applyAsync() },
       });
     }
     if (config.workerEnableRemoteControl) {

@@ -3,6 +3,7 @@ import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
+import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
 const server = useRedis();
@@ -85,4 +86,12 @@ test.each<[time: unknown, text: string]>([
   expect(await ask('hello', { from_node: 'other@h', revoked: { id: time } })).toEqual({
     error: `ValueError("Expecting float timestamp, got type ${text}")`,
   });
+});
+
+test('the winner of an election logs an action that is not a signature as a failed call', async () => {
+  const from = lines.length;
+  const errors = (): string[] => lines.slice(from).filter((line) => /^(?:WARNING|ERROR)/u.test(line));
+  await app.control.election('first', 'task', 5);
+  await until('the failure is logged', () => errors().length > 0);
+  expect(errors()).toEqual(['ERROR Could not call task']);
 });
