@@ -121,9 +121,10 @@ export class Receiver {
     const lift = (body: unknown): Promise<void> | undefined => {
       if (!isProtocol1Body(body)) throw new UnknownMessage('neither its headers nor its body name a task');
       const message = liftProtocol1(envelope, body);
-      const strategy = strategyOf(message.headers.task);
+      const { task, group } = message.headers;
+      const strategy = strategyOf(task);
       return strategy === undefined
-        ? this.#rejectUnknown(delivery, message.headers.task, body, () => message.body)
+        ? this.#rejectUnknown(delivery, task, { ...body, group }, () => message.body)
         : strategy(delivery, { envelope, ...message });
     };
     const decoded = this.#decodeBody(envelope);

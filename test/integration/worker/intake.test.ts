@@ -104,6 +104,29 @@ test('a compressed suspect of a crash still runs if Redis refuses to record that
   await logged('WARNING Could not record which message is decoded');
 });
 
+test('an unregistered task in protocol 1 fails, and so does the callback of its chord', async () => {
+  const url = server.freshDb();
+  const { app } = setUp(url);
+  const chord = { task: 'echo', args: [], kwargs: {}, options: { task_id: 'callback' } };
+  // Celery versions before 4.0 call the group `taskset`.
+  const body = { id: 'one', task: 'missing', args: [], kwargs: {}, taskset: 'header', chord };
+  const envelope = {
+    body: Buffer.from(JSON.stringify(body)).toString('base64'),
+    'content-encoding': 'utf-8',
+    'content-type': 'application/json',
+    headers: {},
+    properties: { delivery_tag: 'tag', body_encoding: 'base64', delivery_info: {} },
+  };
+  const redis = testPort(url);
+  await redis.command('SET', 'celery-taskset-meta-header.s', 1);
+  await redis.command('LPUSH', 'celery', JSON.stringify(envelope));
+  await testWorker(app, { isIsolated: true }).start();
+  await expect(app.asyncResult('callback').get({ timeout: 60 })).rejects.toThrow(
+    /Dependency one raised NotRegistered/u,
+  );
+  expect(await app.asyncResult('one').state()).toBe('FAILURE');
+});
+
 test('an unregistered task waits while task discovery fails, and the log reports the outage and its end', async () => {
   const url = server.freshDb();
   const proxy = await Proxy.start(url);
