@@ -6,7 +6,7 @@
 import type { KeyValue } from '../../../backend/key-value.ts';
 import { readMeta } from '../store/meta.ts';
 import type { JobKeys } from '../store/keys.ts';
-import { isJobMessage, readJobMessage, type JobMessageInfo } from '../../../protocol/job-message.ts';
+import { isJobMessage } from '../../../protocol/job-message.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import { JobLog } from './job-log.ts';
 import { Pause } from '../../../tasks/outcome/predicates.ts';
@@ -32,7 +32,6 @@ export interface JobRunPorts {
 export class JobRun {
   readonly #ports: JobRunPorts;
   #log: JobLog | undefined;
-  #message: JobMessageInfo | undefined;
   #schedule: CheckpointSchedule | undefined;
 
   constructor(ports: JobRunPorts) {
@@ -43,11 +42,6 @@ export class JobRun {
   get isJob(): boolean {
     const { request, isJobTask } = this.#ports;
     return isJobTask || isJobMessage(request.headers, request.kwargs);
-  }
-
-  get message(): JobMessageInfo {
-    this.#message ??= readJobMessage(this.#ports.request.headers, this.#ports.request.kwargs);
-    return this.#message;
   }
 
   /** The job's log, which is stored in Redis in addition to the worker's log. */
