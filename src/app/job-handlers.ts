@@ -89,7 +89,7 @@ export abstract class CheckpointableTask<Item = unknown, App = unknown> extends 
 export abstract class ResumableTask<App = unknown> extends BaseTask<App> {
   /** Saves the progress as the checkpoint immediately, regardless of when it was last saved. */
   saveProgressCheckpoint(current: number, total: number, extra: Readonly<Record<string, unknown>> = {}): Promise<void> {
-    return this.checkpoint.saveProgress({ ...extra, current, total, timestamp: new Date().toISOString() });
+    return this.task.job.saveProgressNow(current, total, extra);
   }
 }
 

@@ -1,6 +1,6 @@
 /** The members through which class-based handlers reach the running task. */
 import { expect, test } from '@jest/globals';
-import { BaseTask, Celeriac, TaskHandler } from '../../../src/index.ts';
+import { BaseTask, Celeriac, ResumableTask, TaskHandler } from '../../../src/index.ts';
 import { runTask } from '../../../src/testing/index.ts';
 
 const app = (): Celeriac => new Celeriac('handlers');
@@ -58,4 +58,33 @@ test('the steps of a direct call return their results, and the next call does no
   let runs = 0;
   const task = app().task('direct', { bind: true }, (self) => self.step('count', () => (runs += 1)));
   expect([await task.run(), await task.run()]).toEqual([1, 2]);
+});
+
+test('saveProgressCheckpoint saves at once, even inside a step and after a checkpoint of the handler', async () => {
+  class Export extends ResumableTask {
+    async run() {
+      await this.saveCheckpoint({ own: true });
+      await this.task.step('page', () => this.saveProgressCheckpoint(1, 1000, { cursor: 'a' }));
+      return this.loadCheckpoint();
+    }
+  }
+  const { result } = await runTask(app().task('export', new Export()));
+  expect(result).toEqual({ current: 1, total: 1000, cursor: 'a', timestamp: expect.any(String) });
+});
+
+test("saveProgressCheckpoint neither makes a list skip items, nor overwrites the list's checkpoint", async () => {
+  const done: string[] = [];
+  class Phases extends ResumableTask {
+    async run() {
+      await this.saveProgressCheckpoint(2, 5);
+      await this.task.processWithCheckpoints(['a', 'b', 'c'], (item) => void done.push(item), { every: 1 });
+      await this.saveProgressCheckpoint(3, 5);
+      throw new Error('the next phase fails');
+    }
+  }
+  const task = app().task('phases', new Phases());
+  const { checkpoint } = await runTask(task);
+  expect(done).toEqual(['a', 'b', 'c']);
+  await runTask(task, { checkpoint });
+  expect(done).toEqual(['a', 'b', 'c']);
 });

@@ -25,8 +25,8 @@ export interface JobRunPorts {
   readonly throwIfAborted: () => void;
   /** Records a pause before it is thrown, in case the handler catches it. */
   readonly onPause?: (pause: Pause) => void;
-  /** Saves reported progress as the checkpoint. @defaultValue `checkpoint.saveProgress` */
-  readonly saveProgress?: (data: object) => Promise<void>;
+  /** Saves reported progress as the checkpoint. `isExplicit` is true if the handler has asked for that. */
+  readonly saveProgress: (data: object, isExplicit?: boolean) => Promise<void>;
 }
 
 export class JobRun {
@@ -93,7 +93,7 @@ export class JobRun {
     if (checkpoint.isSavedByTask || !this.isJob) return;
     this.#schedule ??= new CheckpointSchedule(10);
     if (!this.#schedule.isDue(current, total)) return;
-    await this.#saveProgress(progressData(current, total, extra));
+    await this.#ports.saveProgress(progressData(current, total, extra));
   }
 
   /**
@@ -104,18 +104,19 @@ export class JobRun {
     const { checkpoint, throwIfAborted } = this.#ports;
     throwIfAborted();
     if (!(await this.isPauseAsked())) return;
-    if (!checkpoint.isSavedByTask) await this.#saveProgress(progressData(current, total, extra));
+    if (!checkpoint.isSavedByTask) await this.#ports.saveProgress(progressData(current, total, extra));
     throw this.#pause();
+  }
+
+  /** Saves the progress as the checkpoint even if it is not due, unless a list uses the checkpoint. */
+  saveProgressNow(current: number, total: number, extra: Readonly<Record<string, unknown>>): Promise<void> {
+    return this.#ports.saveProgress(progressData(current, total, extra), true);
   }
 
   #pause(): Pause {
     const pause = new Pause();
     this.#ports.onPause?.(pause);
     return pause;
-  }
-
-  #saveProgress(data: object): Promise<void> {
-    return this.#ports.saveProgress?.(data) ?? this.#ports.checkpoint.saveProgress(data);
   }
 }
 

@@ -83,7 +83,7 @@ export class ResumableRun implements RunHooks {
       isJobTask: partsOf(task).task.options.job === true,
       throwIfAborted: () => task.throwIfAborted(),
       onPause: (pause) => this.steps.interrupt(pause),
-      saveProgress: (data) => this.#saveProgress(data),
+      saveProgress: (data, isExplicit) => this.#saveProgress(data, isExplicit),
     }));
   }
 
@@ -114,13 +114,14 @@ export class ResumableRun implements RunHooks {
   }
 
   /** Saves reported progress as the checkpoint, unless a list could mistake it for its own, or lose its own to it. */
-  async #saveProgress(data: object): Promise<void> {
+  async #saveProgress(data: object, isExplicit = false): Promise<void> {
     // A list's checkpoint has no `current`. Progress has, and may have any other field.
     this.#hadList ??= this.checkpoint.load<object>().then(
       (saved) => isListCheckpoint(saved) && !Object.hasOwn(saved ?? {}, 'current'),
       () => false,
     );
-    if ((await this.#hadList) || this.steps.tracksProgress || this.checkpoint.isSavedByTask) return;
+    if ((await this.#hadList) || this.steps.hasList) return;
+    if (!isExplicit && (this.steps.isNested || this.checkpoint.isSavedByTask)) return;
     this.#hasSavedProgress = true;
     await this.checkpoint.saveProgress(data);
   }

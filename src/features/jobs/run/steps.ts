@@ -54,9 +54,14 @@ export class Steps {
     });
   }
 
-  /** True if the caller is inside a step or an item, or if a list uses the checkpoint. */
-  get tracksProgress(): boolean {
-    return this.#root.innermost !== this.#root || this.#root.loops.list.length > 0;
+  /** True if the caller is inside a step or an item. */
+  get isNested(): boolean {
+    return this.#root.innermost !== this.#root;
+  }
+
+  /** True if a list uses the checkpoint. */
+  get hasList(): boolean {
+    return this.#root.loops.list.length > 0;
   }
 
   /** Records a pause, snooze or retry in the caller's block. */
