@@ -1,10 +1,11 @@
 /** A revoked job with follow-up tasks is parked for a grace period, in which an older manager may mark it as paused. */
 import { expect, test } from '@jest/globals';
-import { Celeriac, chord } from '../../../../src/index.ts';
+import { Celeriac, chord, JobManager } from '../../../../src/index.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { makeDue } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
 
 const redis = useRedis();
@@ -32,4 +33,24 @@ test('a revoked job fails its chord after the grace period, even if all worker s
   await app.control.revoke('parked');
   await until('the chord to fail', async () => (await joined.state()) === 'FAILURE');
   expect(await app.asyncResult('parked').state()).toBe('REVOKED');
+});
+
+test('revoking a paused job also revokes the task for which its step waits', async () => {
+  const url = redis.freshDb();
+  const app = autoClose(new Celeriac('revoked-job', { brokerUrl: url, resultBackend: url }));
+  app.configure({ logger: keepingLogger([]) });
+  const child = app.task('child', () => 1);
+  const parent = app.task('parent', { bind: true, job: true, queue: 'jobs' }, (task) =>
+    task.step('call', child.s().set({ countdown: 600 })),
+  );
+  autoClose(await startTestWorker(app, { queues: ['jobs', 'celery'] }));
+  const result = await parent.delay();
+  await until('the job to wait', async () => (await result.state()) === 'RETRY');
+  const { steps } = await autoClose(new JobManager(app)).pauseJob(result.id);
+  await until('the pause', async () => {
+    await makeDue(app.broker, 'jobs');
+    return (await result.state()) === 'PAUSED';
+  });
+  await result.revoke();
+  await expect(app.asyncResult(String(steps?.[0]?.taskId)).get({ timeout: 60 })).rejects.toThrow('revoked');
 });

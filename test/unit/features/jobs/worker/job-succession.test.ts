@@ -20,7 +20,7 @@ interface Known {
 }
 
 /** Sets up a store with the given earlier jobs, and a log of the operations on them. */
-function successionOf(known: Readonly<Record<string, Known>>) {
+function successionOf(known: Readonly<Record<string, Known>>, overrides: object = {}) {
   const done: string[] = [];
   const stored = (id: string): StoredJob => {
     const { meta = null, record = null } = known[id] ?? {};
@@ -59,6 +59,7 @@ function successionOf(known: Readonly<Record<string, Known>>) {
     members,
     resetChain,
     logger: keepingLogger(),
+    ...overrides,
   } as unknown as JobSuccessionPorts;
   return { succession: new JobSuccession(ports), done };
 }
@@ -204,6 +205,22 @@ test('the chain of a failed job is reset only until the new job has started, bec
   expect(request.body.embed).toMatchObject({ chain: [{ task: 'after' }], errbacks: [{ task: 'alarm' }], chord: null });
   await succession.of(request, { ...NOTHING, record: { startedAt: 'then' } as JobRecord });
   expect(done).toEqual(['claimed old', 'reset the chain']);
+});
+
+test('a resumed job starts with a warning if its chain cannot be reset', async () => {
+  const lines: string[] = [];
+  const failing = { resetChain: () => Promise.reject(new Error('refused')), logger: keepingLogger(lines) };
+  const request = resuming();
+  expect(await successionOf({ old: FAILED }, failing).succession.of(request, NOTHING)).toMatchObject({
+    kind: 'starts',
+  });
+  expect(lines).toContain(`WARNING Job ${request.id}: the later tasks of its chain may show as failed until they run`);
+});
+
+test('a paused job is resumed even if its stored result cannot be decoded', async () => {
+  const metas = { key: (id: string) => id, read: () => Promise.reject(new Error('corrupt')) };
+  const { succession } = successionOf({ old: { ...HELD, meta: { status: 'paused' } } }, { backend: { metas } });
+  expect(await succession.of(resuming(), NOTHING)).toEqual({ kind: 'starts', continues: ['old'] });
 });
 
 test('a job that copies the failure of the job that it waited for keeps the chain, but calls no errback again', async () => {
