@@ -386,3 +386,84 @@ test("a dead worker's row and its chord's row give the same step for a lost part
   expect(steps('part', 'other')).toEqual([step, step]);
   expect(steps('part', 'other')[0]).toContain('run the lost tasks again');
 });
+
+test.each([
+  ['only its last report knows', { source: 'settings', canRun: false }, true],
+  ['the app still has', { source: 'settings', canRun: true }, false],
+  ['redbeat stores', { source: 'redbeat', canRun: false }, false],
+] as const)('the advice for a stopped beat with an entry that %s', (_, facts, mayBeRetired) => {
+  const times = { overdueSeconds: null, lastRunAt: ago(600), nextRunAt: nowMs };
+  const reported = { name: 'a', task: 'pay', schedule: '', isEnabled: true, ...times };
+  const entries: EntryOverview[] = [
+    { ...reported, source: 'settings', canRun: false },
+    { ...reported, name: 'b', ...facts },
+  ];
+  const conditions = derive({
+    schedule: { entries, beat: { state: 'stopped', detail: '' } },
+    beatStoppedSinceMs: ago(60),
+  });
+  expect(conditions.map(({ next }) => next)).toEqual([
+    mayBeRetired ? 'Start beat. If you have removed its periodic tasks, you can then stop it again' : 'Start beat',
+  ]);
+});
+
+test('tasks that no consumer has get one row for each kind of worker, with the most frequent task first', () => {
+  const awaited = [
+    { task: 'rare', needed: 'python', count: 2, isExact: true },
+    { task: 'new', needed: 'other', count: 1, isExact: false },
+    { task: 'common', needed: 'python', count: 7, isExact: true },
+  ] as const;
+  expect(derive(queue(['unable'], 60, { awaited })).map(({ severity, text }) => `${severity}: ${text}`)).toEqual([
+    'critical: In queue "q", 9 tasks wait for a Python worker (7 of common, 2 of rare): ' +
+      'no responding worker of the queue can run them. Start one with -Q q',
+    'critical: In queue "q", at least 1 task waits for a Python worker or another worker that has this task (1 of new): ' +
+      'no responding worker of the queue can run it. Start one with -Q q',
+  ]);
+});
+
+test('hanging calls count from the oldest, which is linked first', () => {
+  const running = [70, 300, 5].map((seconds) => ({ id: `${seconds}`, sinceMs: ago(seconds) }));
+  expect(derive(task(GOOD, { running }))).toMatchObject([
+    { kind: 'slow-task', sinceMs: ago(300), affected: 2, counts: [{ ids: ['300', '70'] }] },
+  ]);
+});
+
+test.each([
+  ['LOST', 'loses'],
+  ['PENDING', 'delays'],
+] as const)('dead workers beyond ten share a row, which for %s tasks has the cost "%s"', (state, cost) => {
+  const deaths = Array.from({ length: 12 }, (_, at) => ({
+    ...death(10 + at, false),
+    name: `${at}@h`,
+    tasks: [{ id: `${at}`, state }],
+  }));
+  const conditions = derive({ deaths });
+  expect(conditions).toHaveLength(11);
+  expect(conditions.filter(({ subject }) => subject === null)).toMatchObject([
+    { summary: '2 more workers died', severity: 'warning', cost, affected: 2, sinceMs: ago(21) },
+  ]);
+});
+
+test('hung chords beyond five share a row, which links one lost part of each', () => {
+  const hungChords = Array.from({ length: 7 }, (_, at) => ({
+    groupId: `g${at}`,
+    sinceMs: ago(at),
+    lostParts: ['a', 'b'].map((part) => ({ id: `${part}${at}`, name: null })),
+  }));
+  const conditions = derive({ hungChords });
+  expect(conditions).toHaveLength(6);
+  expect(conditions.filter(({ subject }) => subject === null)).toMatchObject([
+    { summary: '2 more chords cannot finish', affected: 4, sinceMs: ago(6), counts: [{ ids: ['a5', 'a6'] }] },
+  ]);
+});
+
+test('only the five latest stranded chords are listed, and the last row says so', () => {
+  const strandedChords = [6, 1, 5, 2, 4, 3].flatMap((seconds) =>
+    stranded(seconds).strandedChords.map((chord) => ({ ...chord, groupId: `g${seconds}` })),
+  );
+  const conditions = derive({ strandedChords });
+  expect(conditions.map(({ subject }) => subject)).toEqual(['g1', 'g2', 'g3', 'g4', 'g5']);
+  expect(conditions.filter(({ summary }) => summary.endsWith('Further chords are not listed'))).toEqual([
+    conditions[4],
+  ]);
+});
