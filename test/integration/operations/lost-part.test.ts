@@ -1,6 +1,9 @@
 /** Failing the chord of a lost part, at the moments at which a worker or the client can die. No worker runs. */
 import { beforeEach, expect, jest, test } from '@jest/globals';
 import type { Chords } from '../../../src/backend/chords.ts';
+import { encodeChunk } from '../../../src/features/history/chunk.ts';
+import { HistoryKeys } from '../../../src/features/history/keys.ts';
+import type { Change } from '../../../src/features/history/record.ts';
 import { chordAwaiting, failLostPart } from '../../../src/operations/rerun/lost-part.ts';
 import type { OperationsPorts } from '../../../src/operations/base/ports.ts';
 import { Celeriac } from '../../../src/index.ts';
@@ -54,4 +57,18 @@ test('chordAwaiting returns the chord of an unfinished header task, and null for
     null,
     { groupId: 'group' },
   ]);
+});
+
+test("a workflow blames a lost part for its chord's failure, until a chord with the same ids succeeds", async () => {
+  const backend = await app.backend();
+  await backend.store({ taskId: 'b', state: 'SUCCESS', result: 1, groupId: 'group' });
+  await finish('a', 0);
+  await fail('b');
+  const changes: Change[] = [['b', 'SUCCESS', Date.now(), 'w', { groupId: 'group', bodyId: 'body' }]];
+  const { events } = new HistoryKeys(ports.settings.keys);
+  await app.broker.command('XADD', events, '*', 'tasks', 1, 'chunk', encodeChunk({ changes }));
+  const part = async () => (await app.history.workflow('b')).tasks.find(({ id }) => id === 'b');
+  expect(await part()).toMatchObject({ state: 'SUCCESS', hasFailedChord: true, isBlocking: true });
+  await backend.store({ taskId: 'body', state: 'SUCCESS', result: 2 });
+  expect(await part()).toMatchObject({ hasFailedChord: false, isBlocking: false });
 });

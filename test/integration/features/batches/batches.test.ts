@@ -40,7 +40,7 @@ let isRefusing = true;
 const limited = app.batch('limited', { ...PAIRS, maxRetries: 0 }, (_: [][], { requests, snooze }) => {
   if (!isRefusing) return requests.map(({ retries }) => retries);
   isRefusing = false;
-  throw snooze(0.01);
+  throw snooze(0.01, { postpone: true } as object);
 });
 const echo = app.task('echo', (value: unknown) => value);
 const headersOf = app.task('headers', { bind: true }, (task) => task.request.headers);
@@ -87,6 +87,10 @@ test('each call has its own retries', async () => {
 test('a snooze runs all calls again, and each keeps its own retry count', async () => {
   expect(await results(limited.delay(), app.sendTask('limited', { retries: 3 }))).toEqual([0, 3]);
   expect(isRefusing).toBe(false);
+  // The unknown option is reported once for the batch, not for each call.
+  expect(lines.filter((line) => line.includes('snooze()'))).toEqual([
+    'WARNING Task limited: snooze() ignores an option: it knows only { postponeLimit: true }',
+  ]);
 });
 
 test("a chord's parts share a batch, and the items of a map do not wait for each other", async () => {

@@ -57,3 +57,13 @@ test('a client that requests many excerpts switches to loading the whole history
   await Promise.all(Array.from({ length: 12 }, () => app.history.pastAbout('mail')()));
   expect(loads).toHaveBeenCalledTimes(2);
 });
+
+test('an excerpt contains the failures that outlast their events, if they name the requested task', async () => {
+  const failed = [{ id: 'old' }, { id: 'child', rootId: 'old' }, { id: 'unrelated' }].map((facts) => ({
+    ...{ state: 'FAILURE' as const, atMs: now, worker: 'w', steps: [] },
+    ...facts,
+  }));
+  await app.broker.command('XADD', keys.recordedFailures, '*', 'tasks', 3, 'chunk', encodeChunk({ failed }));
+  const excerpt = await app.history.pastAbout('old')();
+  expect([...excerpt.tasks()].map(({ id }) => id).sort()).toEqual(['child', 'old']);
+});

@@ -147,3 +147,12 @@ test('the queue sampler counts arrivals at every priority, unless all sampled me
   await app.broker.command('SET', 'other', 'not a list');
   expect((await sampler.sample(['other'])).get('other')).toMatchObject({ depth: 0 });
 });
+
+test.each([
+  ['asc', ['bill', 'mail', 'report']],
+  ['desc', ['report', 'mail', 'bill']],
+] as const)('statistics can be sorted by name in the order %s', async (order, names) => {
+  await store(['mail', 'report', 'mail', 'bill'].map((name) => [name, 0, 1]));
+  const { rows } = await app.history.taskStatistics({ sort: 'name', order });
+  expect(rows.map(({ name }) => name)).toEqual(names);
+});
