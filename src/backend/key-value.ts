@@ -53,7 +53,6 @@ export interface KeyValue extends ProgressValues {
 /** In-memory implementation, for tasks that are called directly and for tests. */
 export class MemoryKeyValue implements KeyValue {
   readonly #values = new Map<string, { readonly value: string; readonly expiresAtMs: number }>();
-  readonly #lists = new Map<string, readonly string[]>();
   readonly #hashes = new Map<string, Map<string, string>>();
   /** The call in front, by hash. */
   readonly #owners = new Map<string, string>();
@@ -137,18 +136,13 @@ export class MemoryKeyValue implements KeyValue {
     return Promise.all(keys.map((key) => this.get(key)));
   }
 
-  async append(key: string, texts: readonly string[], keep: number): Promise<void> {
-    this.#lists.set(key, [...(this.#lists.get(key) ?? []), ...texts].slice(-keep));
+  async append(): Promise<void> {
+    // Lists are discarded, because their only readers use Redis.
   }
 
   /** Always returns 0 (no wait), because there are no other processes to share the rate limit with. */
   async takeTurn(): Promise<number> {
     return 0;
-  }
-
-  /** Returns the strings that `append` stored under the key. */
-  list(key: string): readonly string[] {
-    return this.#lists.get(key) ?? [];
   }
 }
 
