@@ -21,15 +21,13 @@ export function isChangedCrontab(previous: Schedule, schedule: Schedule): boolea
 }
 
 /** Returns the schedule as it applies after a change: without earlier times, but with the run that was already due. */
-export function afterChange(schedule: Schedule, change: ScheduleChange | undefined): Schedule {
+export function afterChange(schedule: Schedule, change: ScheduleChange | undefined): Pick<Schedule, 'isDue'> {
   if (change === undefined || !(schedule instanceof Crontab)) return schedule;
   return {
     isDue: (lastRunAt, now, context) => {
       const due = schedule.isDue(Math.max(lastRunAt, change.at), now, context);
       return change.wasDue && !isPastDeadline(schedule, change.at, now, context) ? { ...due, isDue: true } : due;
     },
-    toJSON: () => schedule.toJSON(),
-    toString: () => schedule.toString(),
   };
 }
 

@@ -113,12 +113,14 @@ export function currentChange(text: Buffer | null, lastRunAt: number | null): Sc
   }
 }
 
+type TimedEntry = Omit<RedBeatEntry, 'schedule'> & { readonly schedule: Pick<Schedule, 'isDue'> };
+
 /**
  * Returns whether an entry is due, and when to check it again. Counterpart: RedBeatSchedulerEntry.is_due.
  *
  * @param score - the entry's score in the schedule, in Unix milliseconds.
  */
-export function isEntryDue(entry: RedBeatEntry, score: number, now: number, context: ScheduleContext): Due {
+export function isEntryDue(entry: TimedEntry, score: number, now: number, context: ScheduleContext): Due {
   const { enabled, schedule, lastRunAt } = entry;
   if (!enabled) return { isDue: false, nextSeconds: DISABLED_RECHECK_SECONDS };
   if (lastRunAt === null || lastRunAt <= now) return isScheduleDue(schedule, entry, now, context);
@@ -133,7 +135,7 @@ export function isEntryDue(entry: RedBeatEntry, score: number, now: number, cont
 }
 
 export function isScheduleDue(
-  schedule: Schedule,
+  schedule: Pick<Schedule, 'isDue'>,
   { lastRunAt, zone }: Omit<RedBeatRuns, 'totalRunCount'>,
   now: number,
   context: ScheduleContext,
@@ -150,7 +152,7 @@ export function isScheduleDue(
  * earlier than this one, and would make every tick read the entry before it is due.
  */
 export function scoreOf(
-  schedule: Schedule,
+  schedule: Pick<Schedule, 'isDue'>,
   runs: Omit<RedBeatRuns, 'totalRunCount'>,
   now: number,
   context: ScheduleContext,
