@@ -176,11 +176,11 @@ export class NoKeyValue implements KeyValue {
   }
 
   async append(): Promise<void> {
-    throw noStore();
+    throw noStore('job logs');
   }
 
   async takeTurn(): Promise<number> {
-    throw noStore();
+    throw noStore('throttles');
   }
 }
 

@@ -62,6 +62,6 @@ export function applyToProgress(
   return values.progress?.(address, action) ?? Promise.reject(noStore());
 }
 
-export function noStore(): BackendError {
-  return new BackendError('checkpoints are kept in the result backend, and none is configured: set result_backend');
+export function noStore(what = 'checkpoints'): BackendError {
+  return new BackendError(`${what} are kept in the result backend, and none is configured: set result_backend`);
 }

@@ -34,6 +34,32 @@ describe('without result_backend', () => {
       }
     },
   );
+
+  const part = { groupId: 'g', groupIndex: 0, taskId: 'a', state: 'SUCCESS', result: 1 };
+  test.each<[call: string, subject: string, use: (backend: Backend) => unknown]>([
+    ['watch', 'no result backend', (backend) => backend.watch(['a'], () => undefined)],
+    ['metas.key', 'no result backend', ({ metas }) => metas.key('a')],
+    ['chords.addToSize', 'chords', ({ chords }) => chords.addToSize('g')],
+    ['chords.add', 'chords', ({ chords }) => chords.add(part, 'token')],
+    ['chords.read', 'chords', ({ chords }) => chords.read('g')],
+    ['chords.size', 'chords', ({ chords }) => chords.size('g')],
+    ['chords.hold', 'chords', ({ chords }) => chords.hold('g', 'token')],
+    ['chords.end', 'chords', ({ chords }) => chords.end('g', 'token', 'sent')],
+    ['groups.save', 'groups', ({ groups }) => groups.save('g', [['g', null], []])],
+    ['groups.restore', 'groups', ({ groups }) => groups.restore('g')],
+    ['groups.delete', 'groups', ({ groups }) => groups.delete('g')],
+    ['values.get', 'checkpoints', ({ values }) => values.get('k')],
+    ['values.getMany', 'checkpoints', ({ values }) => values.getMany(['k'])],
+    ['values.set', 'checkpoints', ({ values }) => values.set('k', 'v', 60)],
+    ['values.setWithFields', 'checkpoints', ({ values }) => values.setWithFields('k', 'v', 'h', {}, 60)],
+    ['values.delete', 'checkpoints', ({ values }) => values.delete('k')],
+    ['values.append', 'job logs', ({ values }) => values.append('k', ['line'], 10, 60)],
+    ['values.takeTurn', 'throttles', ({ values }) => values.takeTurn('k', 1, 60)],
+  ])('%s fails with an error that begins with "%s" and names result_backend', async (_call, subject, use) => {
+    const used = open({}).then(use);
+    await expect(used).rejects.toThrow(BackendError);
+    await expect(used).rejects.toThrow(new RegExp(`^${subject} .*: set result_backend`, 'u'));
+  });
 });
 
 describe('backend settings', () => {
