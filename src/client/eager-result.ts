@@ -1,12 +1,13 @@
 /** The result of a task that ran eagerly in the calling process. Counterpart: celery/result.py EagerResult, 5.6.3. */
 import type { ErrorIdentity } from '../protocol/values/error-identity.ts';
 import type { TaskMeta } from '../protocol/result-meta.ts';
-import { PROPAGATE_STATES, SUCCESS } from '../protocol/states.ts';
-import { IllegalStateError } from '../errors.ts';
+import { PROPAGATE_STATES, REVOKED, SUCCESS } from '../protocol/states.ts';
+import { IllegalStateError, TaskRevokedError } from '../errors.ts';
 import { AsyncResult } from '../results/async-result.ts';
 import { noPorts } from '../results/no-ports.ts';
-import type { GetOptions } from '../results/result-base.ts';
+import type { GetOptions, RevokeOptions } from '../results/result-base.ts';
 import { eagerStates } from '../results/result-set.ts';
+import { describeError } from '../tasks/outcome/failure.ts';
 
 export interface EagerEnding {
   readonly id: string;
@@ -23,7 +24,7 @@ const NO_BACKEND = noPorts(() => new IllegalStateError('an eager result has no r
 
 /** The result of a task that ran in this process, without a worker. */
 export class EagerResult<Result = unknown> extends AsyncResult<Result> {
-  readonly #outcome: EagerEnding;
+  #outcome: EagerEnding;
 
   constructor(ending: EagerEnding) {
     super(ending.id, NO_BACKEND);
@@ -75,5 +76,12 @@ export class EagerResult<Result = unknown> extends AsyncResult<Result> {
 
   override async forget(): Promise<void> {
     // An eager result has no backend entry to delete.
+  }
+
+  /** Replaces the outcome with REVOKED, as in Celery. The task has already run, so nothing is cancelled. */
+  override async revoke(_options?: RevokeOptions): Promise<void> {
+    const value = new TaskRevokedError('revoked');
+    this.#outcome = { ...this.#outcome, state: REVOKED, value, exception: describeError(value), traceback: null };
+    eagerStates.set(this, REVOKED);
   }
 }

@@ -1,7 +1,16 @@
 /** Eager mode matches the observed behavior of Celery 5.6.3. No Redis runs. */
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { Celeriac, EagerResult, EncodeError, Ignore, Reject, Retry, type TaskContext } from '../../../src/index.ts';
+import {
+  Celeriac,
+  EagerResult,
+  EncodeError,
+  Ignore,
+  Reject,
+  Retry,
+  TaskRevokedError,
+  type TaskContext,
+} from '../../../src/index.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 
 const nowhere = 'redis://127.0.0.1:1/0';
@@ -36,6 +45,20 @@ describe('task.apply', () => {
       exc_message: ['no'],
       exc_module: 'builtins',
     });
+  });
+
+  test('returns a result that becomes REVOKED when it is revoked, also as a member of a group', async () => {
+    const app = eagerApp();
+    const result = await app.task('t', () => 5).apply();
+    const results = app.groupResult('g', [result]);
+    expect([await result.successful(), await results.successful()]).toEqual([true, true]);
+    await result.revoke({ terminate: true });
+    expect([await result.successful(), await results.successful()]).toEqual([false, false]);
+    expect(await result.meta()).toMatchObject({
+      status: 'REVOKED',
+      result: { exc_type: 'TaskRevokedError', exc_message: ['revoked'], exc_module: 'celery.exceptions' },
+    });
+    await expect(result.get()).rejects.toThrow(TaskRevokedError);
   });
 
   test('works without eager settings, and sets isEager and the task, root and parent ids on the request', async () => {
