@@ -76,7 +76,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
       value.then(onSettled, onSettled);
     }
     try {
-      for (let count = 0; count < this.results.length; count += 1) {
+      for (let count = 0, total = this.results.length; count < total; count += 1) {
         while (finished.length <= count) await new Promise<void>((resolve) => (wake = resolve));
         const { result, value } = finished[count] as (typeof finished)[number];
         yield [result, await value];

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { AsyncResult, GroupResult, IncompleteStreamError, TimeoutError } from '../../../src/index.ts';
+import { AsyncResult, GroupResult, IncompleteStreamError, ResultSet, TimeoutError } from '../../../src/index.ts';
 import type { Backend } from '../../../src/backend/backend.ts';
 import { ErrorRegistry } from '../../../src/protocol/exceptions.ts';
 import { dumps, loads } from '../../../src/protocol/serializers/json.ts';
@@ -194,5 +194,21 @@ describe("a task's child results", () => {
     const ports = portsOf({ a: { status: 'SUCCESS', children: [tuple('a')] } });
     for await (const [result] of new AsyncResult('a', ports).collect()) seen.push(result.id);
     expect(seen).toEqual(['a', 'a']);
+  });
+});
+
+describe('a result set', () => {
+  const stored = { a: { status: 'SUCCESS', result: 1 }, b: { status: 'SUCCESS', result: 2 } };
+
+  test('finishes an iteration with the members it began with, if one is added meanwhile', async () => {
+    const ports = portsOf(stored);
+    const set = new ResultSet([new AsyncResult('a', ports)], ports);
+    const values: unknown[] = [];
+    for await (const [, value] of set.iterate()) {
+      values.push(value);
+      set.add(new AsyncResult('b', ports));
+    }
+    expect(values).toEqual([1]);
+    expect(await set.get()).toEqual([1, 2]);
   });
 });
