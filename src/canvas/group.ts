@@ -143,7 +143,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
    */
   override link<Callback extends SignatureLike>(callback: Callback): Callback {
     rejectSurplus(arguments, 1, ONE_SIGNATURE);
-    this.tasks[0]?.link(asSignature(callback, this.app).clone().set({ immutable: true }));
+    this.tasks[0]?.link(immutableCopy(asSignature(callback, this.app)));
     return callback;
   }
 
@@ -280,6 +280,15 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
     const [only] = results;
     return results.length === 1 && only instanceof GroupResult ? (only as GroupResult) : this.groupResult(id, results);
   }
+}
+
+/** Also copies the members of a group or of a chord's header, which `clone()` may share with the original. */
+function immutableCopy(signature: Signature): Signature {
+  const copy = signature.clone();
+  if (copy.subtaskType !== 'group' && copy.subtaskType !== 'chord') return copy.set({ immutable: true });
+  const members = copy.kwargs[copy.subtaskType === 'chord' ? 'header' : 'tasks'] as Signature[];
+  nested(() => members.forEach((task, at) => (members[at] = immutableCopy(task))));
+  return copy;
 }
 
 /** Flattens nested groups and returns a frozen copy of each task with its result. Celery: group._prepared. */

@@ -323,3 +323,19 @@ describe('a canvas is rendered', () => {
     expect(group(s('a'))).toBeInstanceOf(Group);
   });
 });
+
+describe('immutability', () => {
+  const flags = (canvas: unknown): boolean[] => (canvas as Group).tasks.map((task) => task.immutable);
+
+  test.each<[string, AnySignature]>([
+    ['group', group(s('x'), s('y'))],
+    ['chord', chord([s('x'), s('y')], s('body'))],
+  ])("a group's link() makes its copy of a %s immutable, and leaves the original unchanged", (_kind, callback) => {
+    callback.freeze();
+    const linked = group(s('a'), s('b'));
+    linked.link(callback);
+    const [copy] = (linked.tasks[0]?.options['link'] ?? []) as unknown[];
+    expect(flags(copy)).toEqual([true, true]);
+    expect(flags(callback)).toEqual([false, false]);
+  });
+});
