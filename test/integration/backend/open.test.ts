@@ -5,6 +5,7 @@ import type { Config } from '../../../src/config/config.ts';
 import { BackendError, BrokerConnectionError, ConfigError } from '../../../src/errors.ts';
 import { autoClose } from '../../support/fixture.ts';
 import { freePort, startServer, type TestServer } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
 import { configWith } from '../../unit/backend/config-with.ts';
 import { recordingLogger, type LogLine } from '../../unit/backend/recording-logger.ts';
 import { lifetime, noBroker, testConnection } from './harness.ts';
@@ -149,6 +150,17 @@ describe("a worker's backend", () => {
     await store;
     expect(await backend.fetch('mended')).toMatchObject({ result: 1 });
     await admin.command('CONFIG', 'SET', 'requirepass', 'secret');
+  });
+
+  test('a critical line is logged if Redis starts later and lacks the database number', async () => {
+    const port = await freePort();
+    const lines: LogLine[] = [];
+    await open({ resultBackend: `redis://127.0.0.1:${port}/9999` }, true, lines);
+    await startServer([], { port });
+    await until('the critical line', () => lines.some(({ level }) => level === 'critical'));
+    expect(lines.find(({ level }) => level === 'critical')?.message).toMatch(
+      /^gave up connecting to the result backend: .*9999/u,
+    );
   });
 
   test('the backend opens while Redis is down, and writes its results once Redis starts', async () => {

@@ -1,0 +1,116 @@
+/** The backends `django-db` and `db+...` on SQLite, without Python. test/interop/backend compares them with Celery. */
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import Libsql from 'libsql';
+import { join } from 'node:path';
+import type { Settings } from '../../../src/config/config.ts';
+import { BackendError, Celeriac, chain, chord, group, type TaskContext } from '../../../src/index.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+
+const server = useRedis();
+
+const ID = 'id INTEGER PRIMARY KEY';
+const CONTENT = 'content_type, content_encoding, result, date_created, date_done';
+const RESULTS = 'django_celery_results_taskresult';
+const COUNTERS = 'django_celery_results_chordcounter';
+const DJANGO_TABLES = `
+  CREATE TABLE ${RESULTS} (${ID}, task_id UNIQUE, status, ${CONTENT}, traceback, meta, task_name, task_args, task_kwargs, worker);
+  CREATE TABLE django_celery_results_groupresult (${ID}, group_id UNIQUE, ${CONTENT});
+  CREATE TABLE ${COUNTERS} (${ID}, group_id UNIQUE, sub_tasks, count);`;
+const SQLALCHEMY_TABLE = `CREATE TABLE celery_taskmeta (${ID}, task_id UNIQUE, status, result, date_done, traceback)`;
+const NO_ADD_TO_CHORD = 'addToChord needs results in Redis, as in Celery: use task.replace() with a group instead';
+
+/** Creates a database file, and an app that keeps its results there. */
+function open(schema: string, settingsOf: (url: string) => Settings): { app: Celeriac; file: Libsql.Database } {
+  const path = join(tempFolder(), 'results.sqlite3');
+  const file = autoClose(new Libsql(path));
+  file.exec(`PRAGMA journal_mode = WAL; ${schema}`);
+  const app = autoClose(new Celeriac('shop', { brokerUrl: server.freshDb(), ...settingsOf(`sqlite:///${path}`) }));
+  app.configure({ logger: keepingLogger() });
+  return { app, file };
+}
+
+const django = (url: string): Settings => ({ resultBackend: 'django-db', celeriacDjangoDatabaseUrl: url });
+const sqlalchemy = (url: string): Settings => ({ resultBackend: `db+${url}` });
+
+describe('a chord with django-db', () => {
+  let app: Celeriac;
+  const call = (task: string, ...args: unknown[]): ReturnType<Celeriac['signature']> => app.signature(task, { args });
+
+  beforeAll(async () => {
+    ({ app } = open(DJANGO_TABLES, django));
+    app.task('same', (value: unknown) => value);
+    app.task('add', (x: number, y: number) => x + y);
+    app.task('adding', { bind: true }, (task: TaskContext, _x: number) => task.addToChord(call('same', 1)));
+    autoClose(await startTestWorker(app));
+  });
+
+  test('passes the results of a nested group to its body as a nested list', async () => {
+    const nested = chain(call('same', 10), group(call('add', 1), call('add', 2), call('add', 3)));
+    const result = await chord([call('same', 0), nested], call('same')).delay();
+    expect(await result.get({ timeout: 30 })).toEqual([0, [11, 12, 13]]);
+  });
+
+  test('fails with the error of a task in a nested group, such as that addToChord is not supported', async () => {
+    const nested = chain(call('same', 10), group(call('add', 1), call('adding')));
+    const { id } = await chord([call('same', 0), nested], call('same')).delay();
+    const body = app.asyncResult(id);
+    await expect(body.get({ timeout: 30 })).rejects.toThrow(NO_ADD_TO_CHORD);
+    expect((await body.meta()).result).toMatchObject({ exc_type: 'ChordError' });
+  });
+});
+
+describe('django-db', () => {
+  test.each(['not JSON', '{}', '[1]', '[[[7, null], null]]'])(
+    "a chord's counter with the tasks %s is reported as unreadable",
+    async (subTasks) => {
+      const { app, file } = open(DJANGO_TABLES, django);
+      file.exec(`INSERT INTO ${COUNTERS} (group_id, sub_tasks, count) VALUES ('g', '${subTasks}', 1)`);
+      await expect((await app.backend()).chords.size('g')).rejects.toThrow(
+        "the column sub_tasks of the chord's counter is not a list of results",
+      );
+    },
+  );
+
+  test('arguments that an old version stored as plain text are returned as text', async () => {
+    const { app, file } = open(DJANGO_TABLES, django);
+    file.exec(`INSERT INTO ${RESULTS} (task_id, status, content_type, result, task_name, task_args, task_kwargs)
+      VALUES ('a', 'SUCCESS', 'application/json', '3', 'add', '(1, 2)', '{"z": 0}')`);
+    expect(await app.asyncResult('a').meta()).toMatchObject({
+      result: 3,
+      extra: { name: 'add', args: '(1, 2)', kwargs: { z: 0 } },
+    });
+  });
+
+  test('a row that the database refuses to return does not fail the reads of other rows', async () => {
+    const { app } = open(
+      `CREATE TABLE stored (task_id, status, size);
+      INSERT INTO stored VALUES ('huge', 'SUCCESS', 3000000000), ('small', 'STARTED', 1);
+      CREATE VIEW ${RESULTS} AS SELECT task_id, status, NULL AS date_done, zeroblob(size) AS padding FROM stored`,
+      django,
+    );
+    const states = ['small', 'huge', 'unknown'].map((id) => app.asyncResult(id).state().catch(String));
+    expect(await Promise.all(states)).toEqual(['STARTED', expect.stringMatching(/not read.*too big/u), 'PENDING']);
+  });
+});
+
+describe('db+sqlite', () => {
+  test('a store fails while the table is missing, and succeeds once it exists', async () => {
+    const { app, file } = open('', sqlalchemy);
+    const backend = await app.backend();
+    const record = { taskId: 'a', state: 'SUCCESS', result: 1 };
+    await expect(backend.store(record)).rejects.toThrow(/no such table.*Celery in Python makes its tables/su);
+    file.exec(SQLALCHEMY_TABLE);
+    await backend.store(record);
+    expect(await app.asyncResult('a').get()).toBe(1);
+  });
+
+  test('a chord has no size and cannot grow, and a result has no Redis key', async () => {
+    const { chords, metas } = await open(SQLALCHEMY_TABLE, sqlalchemy).app.backend();
+    await chords.setSize('g', 2);
+    expect(await chords.size('g')).toBeNull();
+    await expect(chords.addToSize('g')).rejects.toThrow(NO_ADD_TO_CHORD);
+    expect(() => metas.key('a')).toThrow(new BackendError('these results are not in Redis'));
+  });
+});
