@@ -21,6 +21,7 @@ import { signals } from '../../../src/signals/signals.ts';
 import { THRESHOLDS } from '../../../src/operations/health/thresholds.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
+import { Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
@@ -216,6 +217,21 @@ describe('several beats', () => {
     now += 4000;
     await first.tick();
     expect(await sent()).toEqual(['a', 'a']);
+  });
+
+  test('a beat that loses the lock after it has read a due entry sends nothing, and logs the loss', async () => {
+    const proxy = await Proxy.start(url);
+    const scheduler = await opened({ brokerUrl: proxy.url, beatSchedule: { a: every(4, 'a') } });
+    await scheduler.tick();
+    now += 4000;
+    const polled = proxy.hold('reply', (_command, reply) => reply?.includes('redbeat:a') === true);
+    const tick = scheduler.tick();
+    const held = await polled;
+    await admin.command('SET', LOCK, 'another beat');
+    held.pass();
+    await tick;
+    expect(await sent()).toEqual([]);
+    expect(log).toContain(`WARNING beat: the lock ${LOCK} is lost; waiting for it`);
   });
 
   test('a beat that stops releases the lock, so another takes over immediately', async () => {
@@ -543,6 +559,18 @@ describe('the RedBeat client', () => {
     expect(await admin.command('HGET', 'redbeat:rule', 'definition')).toBe(
       rule.replace('[0]', '[1.0]').replace('"enabled":true', '"enabled":false'),
     );
+  });
+
+  test('an entry that only Python can read is listed, and enabling it is checked as an unknown task', async () => {
+    await put('rule', definitionOf('rule', { schedule: { __type__: 'rrule', freq: 3 }, enabled: false }));
+    const app = appOf({ beatScheduler: 'redbeat' });
+    expect((await describeSchedule(app, THRESHOLDS.overdueMs)).entries).toMatchObject([
+      { name: 'rule', task: null, schedule: 'only Python can read it', canRun: false },
+    ]);
+    const checked: string[] = [];
+    expect(await setEntryEnabled(app, 'rule', true, (task) => void checked.push(task))).toBe(true);
+    expect(checked).toEqual(['']);
+    expect(await admin.command('HGET', 'redbeat:rule', 'definition')).toContain('"enabled":true');
   });
 
   test('saving an existing entry keeps its last run time', async () => {
