@@ -265,10 +265,59 @@ describe('chords', () => {
     expect(runs).toEqual([]);
   });
 
+  test("a failed header calls the errbacks within a group that ends one of the body's members", async () => {
+    const ident = (): AnySignature => app.signature('t.ident');
+    const inner = chord([ident(), ident()], group(ident().onError(app.signature('listening')), ident()));
+    const result = await chord([app.signature('t.fail')], group(ident(), inner)).applyAsync();
+    await ended(result.id);
+    expect(told.map(([, exc]) => (exc as Error).message)).toEqual(['ValueError: bad value']);
+    const states = await Promise.all(result.taskIds().map(async (id) => (await stored(id)).status));
+    expect(states).toEqual(['FAILURE', 'FAILURE', 'FAILURE']);
+  });
+
   test('a failed header fails the last task of a body that is a chain', async () => {
     const body = chain(app.signature('body'), app.signature('t.ident'));
     const result = await chord([app.signature('t.fail')], body).applyAsync();
     expect((await ended(result.id)).result.exc_type).toBe('ChordError');
+  });
+});
+
+describe('a group in the middle of a chain', () => {
+  const adding = (y: number): object => signature('t.add', {}, { args: [y] });
+  const members = signature('celery.group', {}, { subtask_type: 'group', kwargs: { tasks: [adding(10), adding(20)] } });
+
+  test('runs the next task once, with the results of all members', async () => {
+    const last = randomUUID();
+    await push({ task: 't.ident', args: [1], embed: { chain: [signature('body', { task_id: last }), members] } });
+    await ended(last);
+    expect(runs).toEqual(['[11,21]']);
+  });
+});
+
+describe('the built-in tasks that older clients send', () => {
+  const adding = (y: number, options: object = {}): object => signature('t.add', options, { args: [y] });
+
+  test('celery.group sends its members with the partial arguments, and returns the given result', async () => {
+    const [groupId, ids] = [randomUUID(), [randomUUID(), randomUUID()]];
+    const tuple = [[groupId, null], ids.map((id) => [[id, null], null])];
+    const tasks = ids.map((id, at) => adding(at, { task_id: id }));
+    const sender = await push({ task: 'celery.group', args: [tasks, tuple, groupId, [10]] });
+    expect(await ended(sender)).toMatchObject({ status: 'SUCCESS', result: tuple, children: [tuple] });
+    for (const [at, id] of ids.entries()) expect(await ended(id)).toMatchObject({ result: 10 + at, group_id: groupId });
+  });
+
+  const tasks = [adding(1), adding(2)];
+  test.each<[what: string, header: unknown, rest: unknown[], results: string]>([
+    ['a list', tasks, [[10]], '[11,12]'],
+    ['a group', signature('celery.group', {}, { subtask_type: 'group', kwargs: { tasks } }), [[20]], '[21,22]'],
+    ['a list without partial arguments', [signature('t.ident', {}, { args: [3] })], [], '[3]'],
+  ])("celery.chord runs a header that is %s, and returns the body's result", async (_, given, rest, results) => {
+    const sender = await push({ task: 'celery.chord', args: [given, signature('body'), ...rest] });
+    const { status, result } = await ended(sender);
+    expect(status).toBe('SUCCESS');
+    const [[bodyId]] = result as unknown as [[string]];
+    expect(JSON.stringify((await ended(bodyId)).result)).toBe(results);
+    expect(runs).toEqual([results]);
   });
 });
 

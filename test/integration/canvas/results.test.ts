@@ -48,3 +48,26 @@ test('an empty group is saved, restored and deleted under the given id', async (
   await result.delete();
   expect(await app.restoreGroup('no-rows')).toBeNull();
 });
+
+test('a group that is assembled from task ids is saved and restored, and forget() deletes its results', async () => {
+  const url = server.freshDb();
+  const app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url }));
+  const backend = await app.backend();
+  for (const taskId of ['a', 'b']) await backend.store({ taskId, state: 'SUCCESS', result: taskId.toUpperCase() });
+  await app.groupResult('g', [app.asyncResult('b'), app.asyncResult('a')]).save();
+  const restored = await app.restoreGroup('g');
+  expect(await restored?.get()).toEqual(['B', 'A']);
+  await restored?.forget();
+  expect([await app.asyncResult('a').state(), await app.asyncResult('b').state()]).toEqual(['PENDING', 'PENDING']);
+});
+
+test('with task_store_eager_result, an eager task shares its throttle with other apps', async () => {
+  const url = server.freshDb();
+  const call = async (): Promise<unknown> => {
+    const app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, taskStoreEagerResult: true }));
+    const task = app.task('ask', { bind: true }, (context) => context.throttle('api', '1/h', { maxWait: 0 }));
+    return (await task.apply()).get();
+  };
+  expect(await call()).toBeNull();
+  await expect(call()).rejects.toThrow('the throttle for "api" allows no call within 0 s');
+});

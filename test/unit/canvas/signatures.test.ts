@@ -36,6 +36,21 @@ describe('a signature', () => {
     );
   });
 
+  test('with the subtask_type xstarmap is read as an immutable call of celery.starmap', () => {
+    const read = signature(wire({ subtask_type: 'xstarmap', kwargs: { task: wire(), it: [[1, 2]] } }));
+    expect([read.name, read.immutable]).toEqual(['celery.starmap', true]);
+    expect(JSON.parse(JSON.stringify(read.kwargs))).toEqual({ task: wire(), it: [[1, 2]] });
+  });
+
+  test('without an app can be frozen, but its result cannot be read or revoked', async () => {
+    const result = s('t').freeze({ taskId: 'a' });
+    expect(result.id).toBe('a');
+    for (const use of [() => result.get(), () => result.revoke()]) {
+      await expect(use()).rejects.toThrow(InvalidSignatureError);
+      await expect(use()).rejects.toThrow('the signature has no app');
+    }
+  });
+
   test('preserves unknown fields and options', () => {
     const data = wire({ chord_size: 3, options: { made_up: 1, stamped_headers: ['a'], a: 'b' } });
     expect(JSON.parse(JSON.stringify(signature(data)))).toEqual(data);
@@ -337,5 +352,14 @@ describe('immutability', () => {
     const [copy] = (linked.tasks[0]?.options['link'] ?? []) as unknown[];
     expect(flags(copy)).toEqual([true, true]);
     expect(flags(callback)).toEqual([false, false]);
+  });
+
+  test('set({ immutable }) applies to the members of a group, and to the header but not the body of a chord', () => {
+    const members = group(s('a'), s('b')).set({ immutable: true });
+    expect(flags(members)).toEqual([true, true]);
+    expect(flags(members.set({ immutable: false }))).toEqual([false, false]);
+    const joined = chord([s('a'), s('b')], s('body')).set({ immutable: true });
+    expect(flags(joined)).toEqual([true, true]);
+    expect((joined as unknown as Chord).body?.immutable).toBe(false);
   });
 });

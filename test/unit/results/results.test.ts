@@ -200,6 +200,33 @@ describe("a task's child results", () => {
 describe('a result set', () => {
   const stored = { a: { status: 'SUCCESS', result: 1 }, b: { status: 'SUCCESS', result: 2 } };
 
+  test('has each id once, in the order in which they were added', () => {
+    const ports = portsOf(stored);
+    const set = new ResultSet([], ports);
+    for (const id of ['b', 'a', 'b']) set.add(new AsyncResult(id, ports));
+    expect([set.length, Array.from(set, ({ id }) => id)]).toEqual([2, ['b', 'a']]);
+  });
+
+  test.each([
+    ['SUCCESS', false],
+    ['FAILURE', false],
+    ['REVOKED', false],
+    ['STARTED', true],
+    ['RETRY', true],
+  ])('with a nested member in the state %s reports waiting() as %s', async (status, isWaiting) => {
+    const ports = portsOf({ ...stored, c: { status } });
+    const nested = new GroupResult('g', [new AsyncResult('c', ports)], ports);
+    expect(await new ResultSet([new AsyncResult('a', ports), nested], ports).waiting()).toBe(isWaiting);
+  });
+
+  test('forgets all its members, including nested ones', async () => {
+    const forgotten: string[] = [];
+    const ports = portsOf(stored, forgotten);
+    const nested = new GroupResult('g', [new AsyncResult('b', ports)], ports);
+    await new ResultSet([new AsyncResult('a', ports), nested], ports).forget();
+    expect(forgotten.toSorted()).toEqual(['a', 'b']);
+  });
+
   test('finishes an iteration with the members it began with, if one is added meanwhile', async () => {
     const ports = portsOf(stored);
     const set = new ResultSet([new AsyncResult('a', ports)], ports);
