@@ -3,6 +3,7 @@ import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import {
   Celeriac,
+  chunks,
   EagerResult,
   EncodeError,
   Ignore,
@@ -59,6 +60,23 @@ describe('task.apply', () => {
       result: { exc_type: 'TaskRevokedError', exc_message: ['revoked'], exc_module: 'celery.exceptions' },
     });
     await expect(result.get()).rejects.toThrow(TaskRevokedError);
+  });
+
+  test("returns a result that has the task's name, and keeps its value after forget()", async () => {
+    const result = await eagerApp()
+      .task('t', () => 5)
+      .apply();
+    await result.forget();
+    expect([result.name, await result.get()]).toEqual(['t', 5]);
+  });
+
+  test('needs no Redis for a task that sends events and is throttled, and does not delay it', async () => {
+    const task = eagerApp().task('t', { bind: true }, async (context: TaskContext) => {
+      await context.sendEvent('task-progress', { done: 1 });
+      for (let call = 0; call < 3; call += 1) await context.throttle('api', '1/h', { maxWait: 0 });
+      return 'done';
+    });
+    expect(await (await task.apply()).get()).toBe('done');
   });
 
   test('works without eager settings, and sets isEager and the task, root and parent ids on the request', async () => {
@@ -209,4 +227,10 @@ describe('task_always_eager', () => {
     });
     expect(await (await task.delay()).get()).toEqual({ at: 1 });
   });
+});
+
+test('apply() runs chunks in this process, and returns one list of results for each chunk', async () => {
+  const add = new Celeriac('lazy', { brokerUrl: nowhere }).task('add', (x: number, y: number) => x + y);
+  const pairs = [1, 2, 3].map((x): [number, number] => [x, 10]);
+  expect(await (await chunks(add.s(), pairs, 2).apply()).get()).toEqual([[11, 12], [13]]);
 });
