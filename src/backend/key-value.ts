@@ -151,37 +151,18 @@ export class MemoryKeyValue implements KeyValue {
  * an error.
  */
 export class NoKeyValue implements KeyValue {
-  async get(): Promise<string | null> {
-    throw noStore();
-  }
+  readonly get = refusing();
+  readonly set = refusing();
+  readonly setWithFields = refusing();
+  readonly getFields = refusing();
+  readonly delete = refusing();
+  readonly getMany = refusing();
+  readonly append = refusing('job logs');
+  readonly takeTurn = refusing('throttles');
+}
 
-  async set(): Promise<void> {
-    throw noStore();
-  }
-
-  async setWithFields(): Promise<void> {
-    throw noStore();
-  }
-
-  async getFields(): Promise<Readonly<Record<string, string>>> {
-    throw noStore();
-  }
-
-  async delete(): Promise<void> {
-    throw noStore();
-  }
-
-  async getMany(): Promise<(string | null)[]> {
-    throw noStore();
-  }
-
-  async append(): Promise<void> {
-    throw noStore('job logs');
-  }
-
-  async takeTurn(): Promise<number> {
-    throw noStore('throttles');
-  }
+function refusing(what?: string): () => Promise<never> {
+  return () => Promise.reject(noStore(what));
 }
 
 function rename(entries: Map<string, unknown>, from: string, to: string): void {
