@@ -44,6 +44,14 @@ export class BeatRemoteControl {
     const { target, connection, keys, fanout } = brokerSettings(config, 'read');
     this.#redis = openRedis(target, withUnlimitedRetries(connection));
     this.#subscriber = openSubscriber(target, withUnlimitedRetries(connection));
+    // A refused subscription, for example by an ACL, is retried forever, so `start()` never reports it.
+    let logged: string | undefined;
+    this.#subscriber.on('ready', () => (logged = undefined));
+    this.#subscriber.on('retrying', (_delayMs, _attempt, error) => {
+      if (error === null || error.message === logged) return;
+      logged = error.message;
+      logger.warn(`beat: remote control is not available, retrying: ${logged}`);
+    });
     this.#pidbox = new Pidbox({
       nodename,
       clock,

@@ -5,6 +5,7 @@ import { Beat } from '../../../src/beat/service.ts';
 import { Celeriac } from '../../../src/app/app.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
+import { named, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
 
@@ -58,4 +59,19 @@ test('a beat whose scheduler is stuck stops replying to ping, and logs why', asy
     );
   });
   expect(await ping(0.2)).toBeNull();
+});
+
+test('a beat that Redis does not let subscribe logs the reason once, and replies when Redis accepts it', async () => {
+  const proxy = await Proxy.start(server.freshDb());
+  let refusals = 0;
+  proxy.fail((command) => named('SUBSCRIBE')(command) && (refusals += 1) <= 2);
+  const refused = autoClose(new Celeriac('beat', { brokerUrl: proxy.url }));
+  refused.configure({ logger: keepingLogger(log) });
+  const idle = { ...scheduler, tick: () => Promise.resolve(300) };
+  void autoClose(new Beat(refused, idle, { nodename: 'celerybeat@refused' })).run();
+  await until('the third attempt', () => refusals > 2);
+  await until('a reply', async () => (await refused.control.inspect({ timeout: 1, limit: 1 }).ping()) !== null);
+  expect(log.filter((line) => line.includes('remote control'))).toEqual([
+    expect.stringMatching(/^WARNING beat: remote control is not available, retrying: .*refused by the test/u),
+  ]);
 });
