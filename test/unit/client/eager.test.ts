@@ -234,3 +234,14 @@ test('apply() runs chunks in this process, and returns one list of results for e
   const pairs = [1, 2, 3].map((x): [number, number] => [x, 10]);
   expect(await (await chunks(add.s(), pairs, 2).apply()).get()).toEqual([[11, 12], [13]]);
 });
+
+test("an eager job writes its log to the app's logger, without a warning that Redis is missing", async () => {
+  const [app, lines] = [eagerApp(), [] as string[]];
+  app.configure({ logger: keepingLogger(lines) });
+  const report = app.task('report', { bind: true, job: true }, async (task) => {
+    task.log.info('building');
+    return task.step('count', () => 3);
+  });
+  expect(await (await report.apply()).get()).toBe(3);
+  expect(lines.filter((line) => !line.startsWith('DEBUG'))).toEqual(['INFO building']);
+});
