@@ -110,10 +110,11 @@ export class RetryPolicy {
   }
 }
 
+/** Shuffles all but the first item. Celery: kombu 5.6.2, Connection.__init__ always starts with the first URL. */
 function shuffled<T>(items: readonly T[]): T[] {
   const mixed = [...items];
-  for (let last = mixed.length - 1; last > 0; last--) {
-    const other = Math.floor(Math.random() * (last + 1));
+  for (let last = mixed.length - 1; last > 1; last--) {
+    const other = 1 + Math.floor(Math.random() * last);
     [mixed[last], mixed[other]] = [mixed[other] as T, mixed[last] as T];
   }
   return mixed;
