@@ -32,13 +32,17 @@ export interface UnackedEntry {
  * object.
  */
 export function markRedelivered(raw: string): string {
+  return setRedelivered(raw, true);
+}
+
+export function setRedelivered(raw: string, value: boolean): string {
   const { members, end } = scanMembers(raw, 0);
   expectEnd(raw, end);
   const headers = lastMember(raw, members, 'headers');
   const headersEdit =
     headers === undefined
-      ? insertMember(members, end, '"headers": {"redelivered": true}')
-      : setFlag(raw, headers, 'headers');
+      ? insertMember(members, end, `"headers": {"redelivered": ${value}}`)
+      : setFlag(raw, headers, 'headers', value);
 
   const propertiesMember = lastMember(raw, members, 'properties');
   if (propertiesMember === undefined) throw new DecodeError('envelope has no properties');
@@ -47,8 +51,8 @@ export function markRedelivered(raw: string): string {
   const deliveryInfo = lastMember(raw, properties.members, 'delivery_info');
   const propertiesEdit =
     deliveryInfo === undefined
-      ? insertMember(properties.members, properties.end, '"delivery_info": {"redelivered": true}')
-      : setFlag(raw, deliveryInfo, 'properties.delivery_info');
+      ? insertMember(properties.members, properties.end, `"delivery_info": {"redelivered": ${value}}`)
+      : setFlag(raw, deliveryInfo, 'properties.delivery_info', value);
 
   // Both edits refer to offsets in the original text. Apply the one nearer the end first, because an edit shifts all
   // text behind it.
@@ -136,12 +140,12 @@ function expectObject(text: string, member: MemberSpan, name: string): void {
   if (!isObjectAt(text, member.valueStart)) throw new DecodeError(`envelope has ${name} that is no object`);
 }
 
-function setFlag(raw: string, member: MemberSpan, name: string): Edit {
+function setFlag(raw: string, member: MemberSpan, name: string, value: boolean): Edit {
   expectObject(raw, member, name);
   const { members, end } = scanMembers(raw, member.valueStart);
   const flag = lastMember(raw, members, 'redelivered');
-  if (flag === undefined) return insertMember(members, end, '"redelivered": true');
-  return { start: flag.valueStart, end: flag.valueEnd, text: 'true' };
+  if (flag === undefined) return insertMember(members, end, `"redelivered": ${value}`);
+  return { start: flag.valueStart, end: flag.valueEnd, text: String(value) };
 }
 
 /**

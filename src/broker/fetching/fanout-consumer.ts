@@ -16,6 +16,7 @@
 import type { Logger } from '../../log.ts';
 import { markReturned, type Crashes } from '../../protocol/crashes.ts';
 import { decodeEnvelope } from '../../protocol/envelope.ts';
+import { setRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
 import type { FailedMessage, Holder } from '../base/holder.ts';
 import { Delivery } from '../holding/delivery.ts';
@@ -166,13 +167,13 @@ export class FanoutConsumer implements Holder {
   async deadLetter(field: string, queue: string, reason: string): Promise<boolean> {
     const copy = this.#forget(field);
     if (copy === undefined) return false;
-    await this.#storeDeadLetter(queue, copy.raw, reason);
+    await this.#storeDeadLetter(queue, asNew(copy.raw), reason);
     return true;
   }
 
   async deadLetterFailed(field: string | null, failed: FailedMessage): Promise<boolean> {
     if (field !== null && this.#forget(field) === undefined) return false;
-    await this.#addToQuarantine(failedEntry(failed));
+    await this.#addToQuarantine(failedEntry({ ...failed, message: asNew(failed.message) }));
     return true;
   }
 
@@ -250,6 +251,11 @@ function isFanout({ exchangeType }: QueueBinding): boolean {
 
 function isGlob(pattern: string): boolean {
   return /[*?[\]\\]/.test(pattern);
+}
+
+/** Clears the redelivered flag of a dead letter, because `adopt` would drop the message when it is requeued. */
+function asNew(raw: string): string {
+  return isRedelivered(raw) ? setRedelivered(raw, false) : raw;
 }
 
 function isRedelivered(raw: string): boolean {

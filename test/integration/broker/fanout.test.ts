@@ -4,10 +4,12 @@
 import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { FanoutChannels } from '../../../src/broker/base/fanout.ts';
 import type { QueueDeclaration } from '../../../src/broker/routing/queue.ts';
+import type { Delivery } from '../../../src/broker/holding/delivery.ts';
+import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 import { envelope, stopChannel, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
-import { onCleanup, useRedis } from '../../support/fixture.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
 
 const server = useRedis();
@@ -151,6 +153,32 @@ describe('a broadcast that cannot run immediately', () => {
     expect(entries[1]?.[1]).toContain('x'.repeat(2001));
     expect(deliveries).toHaveLength(1);
   });
+});
+
+describe('the dead letter of a broadcast', () => {
+  const fail = (delivery: Delivery): Promise<boolean> =>
+    delivery.deadLetterFailed({ message: delivery.raw, queue: 'one', reason: 'boom', deadLetterQueue: 'failed' });
+
+  test.each<[how: string, end: (delivery: Delivery) => Promise<boolean>, deadLetterQueue: string | null]>([
+    ['its task failed', fail, 'failed'],
+    ['its task failed after an early ack', async (delivery) => (await delivery.ack()) && fail(delivery), 'failed'],
+    ['it was rejected', (delivery) => delivery.deadLetter('boom'), null],
+  ])(
+    'is delivered when it is requeued, if the broadcast was redelivered and %s',
+    async (_how, end, deadLetterQueue) => {
+      const { deliveries } = await start([fanout('one')]);
+      await publish(envelope({ headers: { task: 'tasks.add', id: 'x' } }));
+      await until('the delivery', () => deliveries.length === 1);
+      await deliveries[0]?.requeue();
+      await until('the redelivery', () => deliveries.length === 2);
+      expect(await end(deliveries[1] as Delivery)).toBe(true);
+      const { deadLetters } = autoClose(new Celeriac('operator', { brokerUrl: url }));
+      expect(await deadLetters.list()).toMatchObject([{ queue: 'one', taskId: 'x', reason: 'boom', deadLetterQueue }]);
+      await deadLetters.requeue('all');
+      await until('the dead letter is delivered', () => deliveries.length === 3);
+      expect(deliveries[2]?.decode().headers).toEqual({ task: 'tasks.add', id: 'x', redelivered: false });
+    },
+  );
 });
 
 describe("a broadcast that a Celery client pushed to the queue's list", () => {
