@@ -60,7 +60,8 @@ export class Transfers {
       onRejoined: () => undefined,
       onRenewedLate: () => undefined,
       onRenewal: () => undefined,
-      onLost: (fields) => this.#warnLost(fields.length),
+      // `ack` finds the same messages, and reports them.
+      onLost: () => undefined,
     });
     // Use this process's first id for all Redis calls, even if `#membership` later registers under a new one. That
     // happens when workers have declared this process dead and requeued the messages it was moving. Redis then rejects
@@ -99,7 +100,10 @@ export class Transfers {
     if (transfers.length === 0) return;
     const fields = transfers.map(({ field }) => field);
     const lost = await this.#calls.run(ACK, this.#instance, fields);
-    if (lost.length > 0) this.#warnLost(lost.length);
+    if (lost.length === 0) return;
+    this.#options.logger.warn(
+      `${lost.length} message(s) were requeued by other workers during the transfer, and may now be duplicated`,
+    );
   }
 
   /**
@@ -114,11 +118,5 @@ export class Transfers {
   async leave(): Promise<void> {
     this.#closed.abort();
     await this.#membership.leave();
-  }
-
-  #warnLost(count: number): void {
-    this.#options.logger.warn(
-      `${count} message(s) were requeued by other workers during the transfer, and may now be duplicated`,
-    );
   }
 }
