@@ -56,6 +56,12 @@ test('sendTask throws NOREPLICAS if no replica confirms, and confirmed messages 
   expect(Number(waits)).toBeLessThan(10);
 });
 
+test('a transaction is applied, but rejects with NOREPLICAS, if no replica confirms it', async () => {
+  const port = waitingForReplicas(testPort(url), { replicas: 1, timeoutMs: 10 });
+  await expect(port.transaction([['SET', 'key', 'value']])).rejects.toMatchObject({ reply: 'NOREPLICAS' });
+  expect(await primary.command('GET', 'key')).toBe('value');
+});
+
 test('a write is repeated if its connection is lost before a replica confirms it', async () => {
   const port = testPort(url);
   const id = Number(await port.command('CLIENT', 'ID'));

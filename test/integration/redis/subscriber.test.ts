@@ -1,4 +1,6 @@
 import { beforeAll, expect, test } from '@jest/globals';
+import { once } from 'node:events';
+import { connect, createServer, type AddressInfo } from 'node:net';
 import { BrokerConnectionError } from '../../../src/errors.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';
 import { type RedisOptions } from '../../../src/redis/base/options.ts';
@@ -118,6 +120,31 @@ test('subscribe resolves while Redis is out of memory, and the subscription is a
   await again;
   await redis.command('CONFIG', 'SET', 'maxmemory', '0');
   await until('it listens again', async () => (await listeners()) === 1);
+});
+
+test('a subscription that is refused for lack of memory is repeated on the same connection, and ready is emitted again', async () => {
+  // Only Redis 8.8 refuses this, so a relay gives its reply to the first SUBSCRIBE.
+  let subscribes = 0;
+  const relay = createServer((client) => {
+    const server = connect(redis.port, new URL(redis.url).hostname);
+    for (const socket of [client, server]) socket.on('error', () => undefined);
+    client.on('close', () => server.destroy());
+    client.on('data', (chunk: Buffer) => {
+      if (/subscribe/iu.test(String(chunk)) && (subscribes += 1) === 1) client.write('-OOM command not allowed\r\n');
+      else server.write(chunk);
+    });
+    server.pipe(client);
+  });
+  onCleanup(() => void relay.close());
+  await once(relay.listen(0, '127.0.0.1'), 'listening');
+  const subscriber = open(`redis://127.0.0.1:${(relay.address() as AddressInfo).port}`);
+  await Promise.all([ready(subscriber), subscriber.connect()]);
+  const events: string[] = [];
+  for (const event of ['lost', 'ready'] as const) subscriber.on(event, () => events.push(event));
+  await subscriber.subscribe('refused');
+  await until('it is ready again', () => events.length > 0);
+  expect([events, subscribes]).toEqual([['ready'], 2]);
+  expect(await publisher.command('PUBLISH', 'refused', '1')).toBe(1);
 });
 
 test('an idle subscriber is checked by PING and stays connected', async () => {
