@@ -3,6 +3,7 @@ import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { RELEASE_DEAD_LETTER } from '../../../src/broker/admin/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
+import { addCrash, changeCrashes } from '../../../src/protocol/crashes.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, stopChannel, testChannel, testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
@@ -74,6 +75,16 @@ test.each(instants)('a dead letter is requeued once and unchanged when a disconn
   expect(await redis.command('XLEN', keys.quarantine)).toBe(0);
   expect(await redis.command('KEYS', 'celeriac:answers:*')).toEqual([]);
   expect(await app.deadLetters.requeue(ids)).toEqual([]);
+});
+
+test('a requeued dead letter starts without the crashes that were recorded in it', async () => {
+  const raw = envelope();
+  await condemn(
+    'celery',
+    changeCrashes(raw, () => addCrash(null, 'w', 1)),
+  );
+  await app.deadLetters.requeue('all');
+  expect((await listOf('celery')).map(String)).toEqual([raw]);
 });
 
 test('requeueing by queue keeps the order of its dead letters, and leaves those of other queues', async () => {

@@ -5,6 +5,8 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { DEFAULT_PRIORITY_STEPS } from '../../../src/broker/base/priorities.ts';
 import type { DeferredMessage, Found } from '../../../src/broker/places/place.ts';
 import { Places } from '../../../src/broker/places/places.ts';
+import { pythonConsumers, UNRESPONSIVE } from '../../../src/broker/places/python-consumers.ts';
+import { bindingMember, topicPattern } from '../../../src/broker/routing/bindings.ts';
 import { entryText } from '../../../src/protocol/redelivery.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
@@ -141,4 +143,30 @@ test('purge deletes only the messages that are queued or wait for a limit', asyn
     limited: 0,
     'dead-letter': 1,
   });
+});
+
+test('a message that a Python worker holds is attributed to the queue that its exchange routes it to', async () => {
+  const binding = bindingMember(keys, { routingKey: 'mail.#', pattern: topicPattern('mail.#'), queue });
+  await redis.command('SADD', keys.binding('topics'), 'malformed', binding);
+  await redis.command('HSET', keys.unacked, 'tag', `[${message('routed')}, "topics", "mail.eu"]`);
+  await redis.command('ZADD', keys.unackedIndex, 20, 'tag');
+  expect(await find('routed')).toMatchObject([{ place: 'held', queue, instance: null }]);
+});
+
+test('a malformed ETA message stays in unacked, and does not keep the others from being requeued', async () => {
+  await unacked('good', keys.parked(queue), 9e9);
+  await unacked('bad', keys.parked(queue), 9e9 + 1);
+  await redis.command('HSET', keys.unacked, 'tag-bad', 'no entry');
+  expect(await places.requeue('parked', queue)).toBe(1);
+  expect(await find('good')).toMatchObject([{ place: 'queued' }]);
+  expect(await redis.command('HKEYS', keys.unacked)).toEqual(['tag-bad']);
+  expect(await redis.command('EXISTS', keys.parked(queue))).toBe(0);
+});
+
+test("a queue's Python workers are its known workers that are not registered as celeriac workers", async () => {
+  await redis.command('ZADD', keys.workers(queue), 9e9, 'py@h', 9e9, 'js@h', 9e9, UNRESPONSIVE, 1, 'expired@h');
+  await redis.command('ZADD', keys.consumers(queue), 9e9, 'w');
+  await redis.command('HSET', keys.member('w'), 'node', 'js@h');
+  await redis.command('ZADD', keys.pythonQueues, Math.floor(Date.now() / 1000), queue);
+  expect(await pythonConsumers(redis, keys, queue, 600)).toEqual(['py@h']);
 });

@@ -34,3 +34,10 @@ test.each(['limits', 'permitOwners', 'uniques'] as const)(
     expect(await explain(key)).toContain(`"${key}" is used for something else`);
   },
 );
+
+test('the WRONGTYPE hint gives general advice if Redis does not report the types of the keys', async () => {
+  const redis = { pipeline: () => Promise.reject(new Error('the connection is lost')) } as unknown as RedisPort;
+  expect(await explainWithKey(new RedisReplyError('WRONGTYPE', 'WRONGTYPE ...'), keys, redis)).toMatch(
+    /^WRONGTYPE .* One of the keys that celeriac and kombu share, or of "p:celeriac:\*", is used for something else/u,
+  );
+});

@@ -59,3 +59,11 @@ test.each<[what: string, record: Partial<RunState>]>([
 ])('no task is blamed for the death of a worker that %s', (_what, record) => {
   expect(blame(record, 'w', 40)).toBeNull();
 });
+
+test('if a worker dies while it decodes a message, only that message is blamed', () => {
+  const before = anyOf(9);
+  const blamed = blame({ state: 'runs', trial: beside, decoding: 'large' }, 'w', 40);
+  expect(blamed?.isolatedField).toBe('large');
+  expect(blamed?.changeOf('large')(null)).toEqual({ ...guilty, decoding: true });
+  expect([null, before].map((crashes) => blamed?.changeOf('tried')(crashes))).toEqual([null, before]);
+});
