@@ -2,6 +2,7 @@
  * Masks secrets in connection URLs and settings, for display and logging. Counterpart: kombu/utils/url.py sanitize_url,
  * 5.6.2.
  */
+import { isDeepStrictEqual } from 'node:util';
 
 const MASK = '**';
 
@@ -66,6 +67,16 @@ export function maskSecrets(value: unknown, name = '', depth = 0): unknown {
   if (depth > 20) return '...';
   if (Array.isArray(value)) return value.map((item) => maskSecrets(item, '', depth + 1));
   const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== Object.prototype && prototype !== null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, maskSecrets(item, key, depth + 1)]));
+  if (prototype === Object.prototype || prototype === null)
+    return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, maskSecrets(item, key, depth + 1)]));
+  // An instance without secrets, such as a date or a crontab, keeps its class and so its usual form.
+  const data = dataOf(value);
+  const masked = maskSecrets(data, '', depth + 1);
+  return isDeepStrictEqual(masked, data) ? value : masked;
+}
+
+function dataOf(instance: object & { toJSON?: unknown }): unknown {
+  if (instance instanceof Map) return Object.fromEntries(instance);
+  if (instance instanceof Set) return [...instance];
+  return typeof instance.toJSON === 'function' ? instance.toJSON() : { ...instance };
 }

@@ -8,6 +8,7 @@ import {
   type Config,
   type Settings,
 } from '../../../src/config/config.ts';
+import { Signature } from '../../../src/canvas/signature.ts';
 import { readAs } from '../../../src/config/kinds.ts';
 import { settingsDocument } from '../../../scripts/docs/settings-document.ts';
 import {
@@ -630,6 +631,14 @@ describe('censored settings', () => {
       redis_password: '********',
       result_backend: 'rediss://:**@h/1',
       broker_transport_options: { global_keyprefix: 'app:', sentinel_kwargs: { password: '********' } },
+    });
+  });
+
+  test('mask secrets in the signatures and URLs of periodic tasks', () => {
+    const login = new Signature({ task: 'login', kwargs: { user: 'ann', password: 'hunter2' } });
+    const entry = { task: 'sync', schedule: 60, args: [new URL('https://ann:hunter2@h/')], options: { link: login } };
+    expect(censor(resolveConfig({ explicit: { beatSchedule: { entry } } }))['beat_schedule']).toMatchObject({
+      entry: { args: ['https://ann:**@h/'], options: { link: { kwargs: { user: 'ann', password: '********' } } } },
     });
   });
 

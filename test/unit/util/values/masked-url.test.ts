@@ -62,3 +62,24 @@ test('maskSecrets does not recurse forever on circular values', () => {
   loop.self = loop;
   expect(() => maskSecrets(loop)).not.toThrow();
 });
+
+test('maskSecrets masks what instances contain, and leaves those without secrets as they are', () => {
+  class Login {
+    user = 'ann';
+    password = 'hunter2';
+  }
+  const harmless = [new Date(0), /^mail\./u, new Map([['size', 1]]), new URL('https://example.com/')];
+  const secret = [
+    new URL('https://ann:hunter2@example.com/'),
+    new Map([['token', 'hunter2']]),
+    new Set(['redis://:hunter2@h']),
+    new Login(),
+  ];
+  expect(maskSecrets(secret)).toEqual([
+    'https://ann:**@example.com/',
+    { token: '********' },
+    ['redis://:**@h'],
+    { user: 'ann', password: '********' },
+  ]);
+  for (const value of harmless) expect(maskSecrets(value)).toBe(value);
+});
