@@ -46,7 +46,8 @@ export class JobStreams {
       'Cache-Control': 'no-cache, no-transform',
       'X-Accel-Buffering': 'no',
     });
-    if (request.method === 'HEAD') {
+    // If the client has disconnected while its job was read, no `close` event will end the stream.
+    if (request.method === 'HEAD' || response.destroyed) {
       response.end();
       return;
     }

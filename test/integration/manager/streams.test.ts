@@ -100,6 +100,22 @@ test('a client of an event stream or a WebSocket that reads nothing for 30 secon
   }
 });
 
+test.each([
+  ['stream', 15, []],
+  ['websocket', 25, UPGRADE],
+])('no %s is started for a client that disconnects while its job is read', async (file, seconds, headers) => {
+  const id = await api.manager.createJob('x');
+  const reading = proxy.hold('command', (command) => command.some((word) => word.includes(id)));
+  const socket = request(id, headers);
+  const held = await reading;
+  await once(socket.resetAndDestroy(), 'close');
+  // The manager handles the reset before this later request, which needs no Redis.
+  expect((await api.ask({}, 'GET', '/jobs')).status).toBe(401);
+  held.pass();
+  expect((await api.ask(root, 'GET', `/jobs/${id}`)).status).toBe(200);
+  expect(timersOf(file, seconds)).toHaveLength(0);
+});
+
 test('a WebSocket stays open while its client answers pings, and is closed after one without an answer', async () => {
   const socket = await openWebSocket({ autoPong: false });
   await Promise.all([once(socket, 'ping'), fire('websocket', 25)]);
