@@ -130,3 +130,40 @@ test('an EventSource that reconnects after the final event gets 204', async () =
   // A client that missed the final event still receives it.
   expect((await api.ask({ ...alice, 'last-event-id': '1' }, 'GET', `/jobs/${id}/events`)).text).toContain('cancelled');
 });
+
+test('a restart that repeats its idempotency key gets the same new job, even after that job was cancelled', async () => {
+  const alice = keyOf('alice');
+  const id = await api.create(alice, { task_name: 'x' });
+  await api.ask(alice, 'DELETE', `/jobs/${id}`);
+  const restart = async (key: string): Promise<unknown[]> => {
+    const { body, headers } = await api.ask({ ...alice, 'idempotency-key': key }, 'POST', `/jobs/${id}/restart`);
+    return [body['new_job_id'], headers.get('idempotent-replayed')];
+  };
+  const [first, isReplayed] = await restart('one');
+  expect([first, isReplayed]).toEqual([expect.any(String), null]);
+  await api.ask(alice, 'DELETE', `/jobs/${String(first)}`);
+  expect(await restart('one')).toEqual([first, 'true']);
+  const [second] = await restart('two');
+  expect(await api.manager.getJob(String(second))).toMatchObject({ status: 'pending', originalJobId: id });
+});
+
+test('with a rate limit of 0, requests are not counted', async () => {
+  const unlimited = await startJobApi(redis.freshDb(), { celeriacManagerRateLimit: 0 });
+  const answers = [await unlimited.ask(keyOf('alice'), 'GET', '/jobs'), await unlimited.ask({}, 'GET', '/jobs')];
+  expect(answers.map(({ status, headers }) => [status, headers.get('ratelimit')])).toEqual([
+    [200, null],
+    [401, null],
+  ]);
+  expect((await api.ask(keyOf('alice'), 'GET', '/jobs')).headers.get('ratelimit')).not.toBeNull();
+});
+
+test.each(['', '/api/v1'])(
+  'the script of the page %s/docs finds the OpenAPI document without a login',
+  async (base) => {
+    const page = `${api.server.url}${base}/docs`;
+    const script = await fetch(`${page}/start.js`);
+    expect(script.headers.get('content-type')).toContain('text/javascript');
+    const [, url = ''] = /url: '(.*?)'/u.exec(await script.text()) ?? [];
+    expect(await (await fetch(new URL(url, page))).json()).toHaveProperty('openapi');
+  },
+);

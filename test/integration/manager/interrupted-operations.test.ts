@@ -257,3 +257,41 @@ test('resuming a failed job without a checkpoint is rejected with that reason', 
   await port.command('SET', store.keys.meta('no-checkpoint'), '{"task_name": "t.add", "status": "failed"}');
   await expect(manager.resumeJob('no-checkpoint')).rejects.toThrow('it has saved no checkpoint');
 });
+
+test('a resumed job gets the status of its new job even if the result of that job has expired', async () => {
+  const ids: string[] = [];
+  for (const status of ['completed', 'cancelled', 'failed'] as const) {
+    const id = await pausedJob({ last: 3 });
+    const next = await manager.resumeJob(id);
+    await closeJob(store, next, { status, startedAt: null, completedAt: new Date().toISOString() });
+    ids.push(id);
+  }
+  await manager.start();
+  const jobs = () => Promise.all(ids.map((id) => manager.getJob(id)));
+  await until('all to end', async () => (await jobs()).every(({ completedAt }) => completedAt !== null));
+  expect(await jobs()).toMatchObject([
+    { status: 'completed', state: 'SUCCESS', result: null },
+    { status: 'cancelled', state: 'REVOKED' },
+    { status: 'failed', state: 'FAILURE', error: { message: 'the cause of the failure is unknown' } },
+  ]);
+});
+
+test('the manager sends the message of a job whose creator died before sending it, and only once', async () => {
+  const id = await manager.createJob('t.add', { args: [4, 5], queue: 'unsent' });
+  await port.command('DEL', 'unsent');
+  await store.setRecord(id, { isSent: '0' });
+  await store.transitions.changeMeta(id, (meta) => ({
+    ...meta,
+    created_at: new Date(Date.now() - 60_000).toISOString(),
+  }));
+  await manager.start();
+  await until('its message to be sent', async () => (await manager.getJob(id)).isSent);
+  await manager.ensureSent(id);
+  expect((await app.control.listWaiting({ queue: 'unsent' })).tasks).toMatchObject([{ id, name: 't.add' }]);
+});
+
+test('a job manager without a result backend rejects a call with the reason, and can be closed', async () => {
+  const without = new JobManager(autoClose(new Celeriac('client', { brokerUrl: redis.url })));
+  await expect(without.listJobs()).rejects.toThrow('none is configured: set result_backend');
+  await expect(without.close()).resolves.toBeUndefined();
+});
