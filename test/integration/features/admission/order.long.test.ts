@@ -179,8 +179,9 @@ describe('keepOrder tasks start in order', () => {
 
 describe('a keepOrder task with an ETA is ordered by its due time', () => {
   /** Sends messages that are due shortly, but only after a worker has taken them. Returns their ETA. */
+  /** Allows a second for each message, because a busy machine must park them all before the ETA. */
   async function sendDelayed(...labels: string[]): Promise<number> {
-    const eta = Date.now() + 1000;
+    const eta = Date.now() + 1000 * labels.length;
     for (const label of labels) await client.sendTask('change', { args: [label, 'd'], eta: new Date(eta) });
     return eta;
   }
