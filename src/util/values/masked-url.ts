@@ -75,7 +75,7 @@ export function maskSecrets(value: unknown, name = '', depth = 0): unknown {
   return isDeepStrictEqual(masked, data) ? value : masked;
 }
 
-function dataOf(instance: object & { toJSON?: unknown }): unknown {
+function dataOf(instance: object & { toJSON?: () => unknown }): unknown {
   if (instance instanceof Map) return Object.fromEntries(instance);
   if (instance instanceof Set) return [...instance];
   return typeof instance.toJSON === 'function' ? instance.toJSON() : { ...instance };

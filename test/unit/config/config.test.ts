@@ -635,7 +635,7 @@ describe('censored settings', () => {
   });
 
   test('mask secrets in the signatures and URLs of periodic tasks', () => {
-    const login = new Signature({ task: 'login', kwargs: { user: 'ann', password: 'hunter2' } });
+    const login = new Signature({ task: 'login', args: [], kwargs: { user: 'ann', password: 'hunter2' }, options: {} });
     const entry = { task: 'sync', schedule: 60, args: [new URL('https://ann:hunter2@h/')], options: { link: login } };
     expect(censor(resolveConfig({ explicit: { beatSchedule: { entry } } }))['beat_schedule']).toMatchObject({
       entry: { args: ['https://ann:**@h/'], options: { link: { kwargs: { user: 'ann', password: '********' } } } },
