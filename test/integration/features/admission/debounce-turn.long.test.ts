@@ -144,6 +144,15 @@ describe("after maxWait, the newest debounced call takes the first call's positi
     expect(await outcomes(first, next)).toEqual(['second', 'next']);
   });
 
+  test("even if a worker receives the first call's original message only after it has expired", async () => {
+    const first = await call('plain', 'first', 'a', { expires: new Date(Date.now() - 1000) });
+    const entry = (await redis('HGETALL', 'unacked')) as string[];
+    await call('plain', 'second');
+    await redis('HSET', 'unacked', ...entry);
+    await start(1);
+    expect([await outcomes(first), ran]).toEqual([['second'], ['second']]);
+  });
+
   test('even if the first call has expired meanwhile', async () => {
     await start(1);
     const release = await block('plain');
