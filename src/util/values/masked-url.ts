@@ -6,10 +6,8 @@ import { isDeepStrictEqual } from 'node:util';
 
 const MASK = '**';
 
-/**
- * Matches the names of settings that Celery hides in `celery report` and `inspect conf` (app/utils.py HIDDEN_SETTINGS).
- */
-const SECRET_NAME = /(?:^|[._-])api|token|key|secret|pass|signature|credential/i;
+/** Matches the names of settings that Celery hides (app/utils.py HIDDEN_SETTINGS), and two HTTP headers. */
+const SECRET_NAME = /(?:^|[._-])api|token|key|secret|pass|signature|credential|^(?:authorization|cookie)$/i;
 
 /**
  * Exceptions to SECRET_NAME whose values are not secret, such as Redis key names, routing keys and paths of key files.
@@ -47,7 +45,7 @@ function maskOne(url: string): string {
 }
 
 function maskQuery(query: string): string {
-  return query.replace(/([?&](?:[^=&]*(?:password|passwd|secret|token)[^=&]*)=)[^&]*/gi, `$1${MASK}`);
+  return query.replace(/([?&](?:[^=&]*(?:password|passwd|secret|token|api[_-]?key)[^=&]*)=)[^&]*/gi, `$1${MASK}`);
 }
 
 /** Returns true if the name of a setting or option suggests that its value is a secret. */

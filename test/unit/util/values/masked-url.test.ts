@@ -16,6 +16,7 @@ test.each([
   ['postgres://h/db?password=p@ss', 'postgres://h/db?password=**'],
   ['postgres://h/db?user=ann@h&password=x', 'postgres://**@h&password=**'],
   ['mysql://u@h/db?passwd=x', 'mysql://u@h/db?passwd=**'],
+  ['https://h/?api_key=x&page=2', 'https://h/?api_key=**&page=2'],
   ['no url: at all@', 'no url: at all@'],
 ])('maskUrl turns %s into %s', (url, masked) => expect(maskUrl(url)).toBe(masked));
 
@@ -23,6 +24,8 @@ test.each([
   'redis_password',
   'api_key',
   'apiKey',
+  'Authorization',
+  'Cookie',
   'security_key_password',
   'AUTH_TOKEN',
   'credential_provider',
