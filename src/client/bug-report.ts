@@ -69,6 +69,6 @@ function formatValue(value: unknown): string {
   if (typeof value === 'function') return `<function ${value.name}>`;
   return JSON.stringify(value, (_key, item: unknown) => {
     if (typeof item === 'function') return `<function ${item.name}>`;
-    return item instanceof RegExp ? String(item) : item;
+    return item instanceof RegExp || typeof item === 'bigint' ? String(item) : item;
   });
 }

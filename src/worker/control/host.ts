@@ -113,7 +113,7 @@ function toPlainData(value: unknown, depth = 0): unknown {
   if (typeof value === 'number') return Number.isFinite(value) ? value : pyRepr(value);
   if (depth > 20) return '...';
   if (Array.isArray(value)) return value.map((item) => toPlainData(item, depth + 1));
-  if (value instanceof Date) return value.toISOString();
+  if (value instanceof Date) return value.toJSON();
   if (value instanceof RegExp) return String(value);
   if (typeof value === 'object') {
     const prototype: unknown = Object.getPrototypeOf(value);
