@@ -60,7 +60,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
     }
   }
 
-  /** Yields `[result, value]` pairs in the order in which the tasks finish. */
+  /** Yields `[result, value]` pairs in the order in which the tasks finish. It omits members that are added meanwhile. */
   async *iterate(options: GetOptions = {}): AsyncGenerator<[ResultBase, unknown], void> {
     checkGetOptions(options, 'iterate');
     const { signal, ...rest } = options;
