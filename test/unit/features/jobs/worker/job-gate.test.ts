@@ -12,7 +12,11 @@ const NOTHING: StoredJob = { id: '', meta: null, record: null, isFlagged: false,
 const started = (result: StartResult): JobStart => ({ result, known: NEW_JOB, problems: [] });
 
 /** Returns a gate with an empty job store. `store` overrides its methods. */
-function gateOn({ transitions, ...store }: Record<string, object>, instance = (): string => 'i'): JobGate {
+function gateOn(
+  { transitions, ...store }: Record<string, object>,
+  instance = (): string => 'i',
+  lines: string[] = [],
+): JobGate {
   const empty = {
     redis: { isReady: true },
     setRecord: async () => undefined,
@@ -31,7 +35,7 @@ function gateOn({ transitions, ...store }: Record<string, object>, instance = ()
     isRedisFull: () => false,
     callOf: () => 'call',
     nodename: 'node@h',
-    logger: keepingLogger(),
+    logger: keepingLogger(lines),
     signal,
   };
   return new JobGate(ports as unknown as JobGatePorts);
@@ -72,4 +76,27 @@ test("a worker retries a job's start that Redis denies with NOPERM, and then sta
   };
   expect(await gateOn({ transitions }).mayStart(makeRequest().request)).toBe(true);
   expect(starts).toBe(2);
+});
+
+test("a job's start is not sent while Redis is disconnected, but after a read has been answered", async () => {
+  const redis = { isReady: false };
+  const calls: string[] = [];
+  const read = async (): Promise<object> => {
+    calls.push(redis.isReady ? 'read' : 'read while disconnected');
+    redis.isReady = true;
+    return { stored: NOTHING, known: NEW_JOB };
+  };
+  const start = async (): Promise<JobStart> => {
+    calls.push(redis.isReady ? 'start' : 'start while disconnected');
+    return started('started');
+  };
+  expect(await gateOn({ redis, transitions: { read, start } }).mayStart(makeRequest().request)).toBe(true);
+  expect(calls).toEqual(['read while disconnected', 'start']);
+});
+
+test('a start that cannot be withdrawn in Redis is logged, and does not stop the worker', async () => {
+  const lines: string[] = [];
+  const clearWorker = (): Promise<never> => Promise.reject(new RedisReplyError('NOPERM', 'NOPERM ...'));
+  await gateOn({ clearWorker }, undefined, lines).withdraw(makeRequest({ message: { id: 'j1' } }).request);
+  expect(lines).toEqual(['ERROR Job j1: its state could not be recorded']);
 });
