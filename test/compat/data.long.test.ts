@@ -20,3 +20,7 @@ test('task ordering records, revoked messages and statistics of format 4 are rea
 test('steps, cursors, scoped caches and crontabs with a time zone of format 5 are read without loss', async () => {
   expect(await runCheck('data/steps.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });
+
+test('waiting steps, items ahead of a cursor and priorities in wait lists of format 6 are read without loss', async () => {
+  expect(await runCheck('data/calls.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
+});
