@@ -1,4 +1,5 @@
 /** Builds a released version from Git history into .cache, so that tests can run it beside the current code. */
+import { transformSync, type Options } from '@swc/core';
 import { execFile } from 'node:child_process';
 import {
   cpSync,
@@ -14,7 +15,6 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import ts from 'typescript';
 
 const root = join(import.meta.dirname, '..', '..');
 const run = promisify(execFile);
@@ -54,20 +54,23 @@ export async function releasedCheckout(commit: string): Promise<string> {
 
 /** Transpiles each file without type checking. The types were checked at release time. */
 function compile(from: string, to: string): void {
-  const compilerOptions = {
-    target: ts.ScriptTarget.ES2023,
-    module: ts.ModuleKind.ESNext,
-    verbatimModuleSyntax: true,
-    rewriteRelativeImportExtensions: true,
+  const options: Options = {
+    swcrc: false,
+    jsc: {
+      parser: { syntax: 'typescript' },
+      target: 'es2023',
+      transform: { verbatimModuleSyntax: true },
+      rewriteRelativeImportExtensions: true,
+    },
   };
   for (const name of readdirSync(from, { recursive: true, encoding: 'utf8' })) {
     const path = join(from, name);
     if (name.endsWith('.d.ts')) continue;
     if (name.endsWith('.ts')) {
-      const { outputText } = ts.transpileModule(readFileSync(path, 'utf8'), { fileName: path, compilerOptions });
+      const { code } = transformSync(readFileSync(path, 'utf8'), options);
       const target = join(to, name.replace(/\.ts$/, '.js'));
       mkdirSync(dirname(target), { recursive: true });
-      writeFileSync(target, outputText);
+      writeFileSync(target, code);
     } else if (name.includes('.')) cpSync(path, join(to, name));
   }
 }
