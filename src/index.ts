@@ -80,7 +80,7 @@ export {
 } from './errors.ts';
 export type { ExchangeOptions, ExchangeType, QueueOptions } from './config/entries.ts';
 export { createLogger, type Logger, type LogFields, type LogOptions } from './log.ts';
-export type { Job, JobError } from './manager/job.ts';
+export type { Job, JobError, JobProgress } from './manager/job.ts';
 export type { JobPage, JobQuery } from './manager/list.ts';
 export { JobManager, type CreateJobOptions, type JobLogLine } from './manager/manager.ts';
 export type { JobStatus } from './features/jobs/store/status.ts';

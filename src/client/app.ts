@@ -182,7 +182,7 @@ export abstract class CoreApp {
       taskPorts: {
         runtime,
         send: async (definition, options) =>
-          this.#send(definition.name, { args: [], ...this.sendOptionsOf(definition), ...options }),
+          this.#send(definition.name, { args: [], ...this.sendOptionsOf(definition), ...options }, definition),
         applyEagerly: (definition, options) => runEagerly(this.#configured.annotate(definition), options, runtime),
       },
     };
@@ -268,11 +268,11 @@ export abstract class CoreApp {
     return new RemoteTask(name, this, options);
   }
 
-  async #send<Result>(name: string, given: SendOptions): Promise<AsyncResult<Result>> {
+  async #send<Result>(name: string, given: SendOptions, definition?: TaskDefinition): Promise<AsyncResult<Result>> {
     const options = endsWithUndefined(given.args)
       ? { ...given, args: omitDefaults(given.args, this.registry.find(name)?.parameters ?? []) }
       : given;
-    const id = await this.#sender.send(name, options);
+    const id = await this.#sender.send(name, options, definition);
     const result = new AsyncResult<Result>(id, this.canvas.results, null, {
       task: name,
       ignoreResult: options.ignoreResult,

@@ -5,6 +5,7 @@
 import type { Backend } from '../backend/backend.ts';
 import type { ReplacementHooks } from '../canvas/running-task.ts';
 import type { Config } from '../config/config.ts';
+import type { Logger } from '../log.ts';
 import type { TaskRuntime } from '../tasks/context/context.ts';
 import type { OptionRows } from '../tasks/options/row.ts';
 import type { TaskRegistry } from '../tasks/registry.ts';
@@ -28,6 +29,7 @@ export interface Feature extends ReplacementHooks {
 /** The app as a feature sees it. `tasks` and `sending` are called by its constructor, and may read it only later. */
 export interface FeatureApp {
   readonly config: Config;
+  readonly logger: Logger;
   readonly registry: TaskRegistry;
   readonly control: CoreControl;
   readonly sender: Sender;

@@ -30,6 +30,7 @@ import { rejectUnknownOptions, type SendOptions } from '../tasks/options/send-op
 import type { OptionTable } from '../tasks/options/table.ts';
 import { instrumentSend, isInstrumented } from '../tasks/tracing/instruments.ts';
 import { pythonTasks } from '../tasks/python-tasks.ts';
+import type { TaskDefinition } from '../tasks/task.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
 import { destinationOf, type Destination } from './destination.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
@@ -57,12 +58,16 @@ type Divert = (envelope: Envelope) => Promise<boolean>;
 /** Sends a call through `divert`. Resolves to the task's id, or to null if the call was not sent. */
 type SendDiverted = (taskName: string, options: SendOptions, divert: Divert) => Promise<string | null>;
 
+type OnQueued = (envelope: Envelope) => Promise<void>;
+
 /** Lets a feature take part in sending. A hook returns undefined for a call that does not concern the feature. */
 export interface SendHooks {
   /** Takes over a call before its message is built, and resolves to the task's id. */
-  send(taskName: string, options: SendOptions, next: SendDiverted): Promise<string> | undefined;
+  send?(taskName: string, options: SendOptions, next: SendDiverted): Promise<string> | undefined;
   /** Returns the function that writes this message to its queue instead of the producer. */
-  pushFor(headers: TaskMessage['headers']): Push | undefined;
+  pushFor?(headers: TaskMessage['headers']): Push | undefined;
+  /** Returns what to do once the call of a task that this app defines is in its queue. That must never reject. */
+  onQueued?(definition: TaskDefinition, options: SendOptions): OnQueued | undefined;
 }
 
 /** Options for routing and encoding a message that is already built. */
@@ -72,6 +77,7 @@ export type PublishOptions = Pick<SendOptions, 'queue' | 'exchange' | 'routingKe
   readonly divert?: Divert | undefined;
   /** Writes the message to Redis instead of the producer. */
   readonly push?: Push | undefined;
+  readonly onQueued?: OnQueued | undefined;
 };
 
 /** Stands in for the broker and the result backend while a test records an app's calls. */
@@ -102,18 +108,21 @@ export class Sender {
   /**
    * Publishes a task. Resolves to its id once Redis has the message.
    *
+   * @param definition - the task, if the call was made through it and not by name
    * @throws TypeError, ConfigError or EncodeError before anything is sent.
    */
-  async send(taskName: string, given: SendOptions = {}): Promise<string> {
+  async send(taskName: string, given: SendOptions = {}, definition?: TaskDefinition): Promise<string> {
     rejectUnknownOptions(given);
     const options = this.#withDecorator(taskName, given);
+    let onQueued: OnQueued | undefined;
     for (const hooks of this.#hooks) {
       // The hooks need Redis.
       if (this.recorder !== undefined) break;
-      const sent = hooks.send(taskName, options, this.#sendDiverted);
+      const sent = hooks.send?.(taskName, options, this.#sendDiverted);
       if (sent !== undefined) return sent;
+      if (definition !== undefined) onQueued ??= hooks.onQueued?.(definition, options);
     }
-    return (await this.#send(taskName, options)) as string;
+    return (await this.#send(taskName, options, undefined, undefined, onQueued)) as string;
   }
 
   /** Builds a task's message like `send`, and lets `push` write it to Redis. */
@@ -136,7 +145,13 @@ export class Sender {
   }
 
   /** Builds and publishes the message. Returns the task id, or null if `divert` did not store the message. */
-  async #send(taskName: string, given: SendOptions, divert?: Divert, push?: Push): Promise<string | null> {
+  async #send(
+    taskName: string,
+    given: SendOptions,
+    divert?: Divert,
+    push?: Push,
+    onQueued?: OnQueued,
+  ): Promise<string | null> {
     const config = this.#ports.config();
     const { routeName, addToParent = true, ...call } = given;
     const routed = checkedOptions(this.#ports.routes().apply(routeName ?? taskName, call));
@@ -189,6 +204,7 @@ export class Sender {
     const isSent = await this.publish(message, {
       divert,
       push,
+      onQueued,
       ...options,
       ...(priority === undefined ? {} : { priority }),
       serializer,
@@ -240,7 +256,7 @@ export class Sender {
     }
     const { divert } = options;
     let { push } = options;
-    for (const hooks of this.#hooks) push ??= hooks.pushFor(headers);
+    for (const hooks of this.#hooks) push ??= hooks.pushFor?.(headers);
     const isQueued = await (divert?.(envelope) ?? broker().producer.publish(envelope, exchange, routingKey, push));
     if (!isQueued && divert !== undefined) return false;
     if (afterTaskPublish.isListened) {
@@ -252,6 +268,7 @@ export class Sender {
       logger().warn(
         `Task ${String(task)}[${String(id)}] is dropped: no queue is bound to exchange "${exchange}" for the routing key "${routingKey}"`,
       );
+    else if (options.onQueued !== undefined) await options.onQueued(envelope);
     return true;
   }
 

@@ -5,6 +5,8 @@
 import { randomUUID } from 'node:crypto';
 import type { Celeriac } from '../app/app.ts';
 import type { SendOptions } from '../client/send.ts';
+import type { Task } from '../client/task.ts';
+import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { InputError, JobConflictError } from '../errors.ts';
 import { indexEntry } from '../features/jobs/store/job-index.ts';
 import { METADATA_HEADER } from '../protocol/job-message.ts';
@@ -15,11 +17,18 @@ import { parseIso8601 } from '../protocol/values/iso8601.ts';
 import { withSendMark, type JobSender } from './job-sender.ts';
 import { isJobId } from './job.ts';
 import type { JobReader } from './reader.ts';
-import { checkArguments, messageOf, optionsOfTask } from './sending.ts';
+import { checkArguments, messageOf, optionsOfTask, shownArguments } from './sending.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 
 /** Options of `JobManager.createJob()`: the send options, and the data by which jobs are listed. */
-export interface CreateJobOptions extends Omit<SendOptions, 'taskId'> {
+export interface CreateJobOptions<
+  Args extends readonly unknown[] = readonly unknown[],
+  Kwargs extends AnyKwargs = AnyKwargs,
+> extends Omit<SendOptions, 'taskId'> {
+  /** The positional arguments for the task's handler. */
+  readonly args?: Readonly<Partial<Args>>;
+  /** The keyword arguments, which are matched to the handler's parameters by name. */
+  readonly kwargs?: Kwargs;
   /** Free-form category by which job lists can be filtered. */
   readonly jobType?: string;
   /** Arbitrary data to store with the job. The task receives it in the `metadata` header. */
@@ -42,18 +51,23 @@ export interface CreationPorts {
  */
 export async function createJob(
   { app, store, sender, reader }: CreationPorts,
-  taskName: string,
+  task: string | Pick<Task, 'name' | 'definition'>,
   options: CreateJobOptions,
 ): Promise<string> {
   const { jobType, metadata = {}, userId, jobId: id = randomUUID(), ...given } = options;
+  // A signature has a name too, but its arguments would be lost.
+  const own = (task as Partial<Task> | null | undefined)?.definition;
+  const taskName = own?.name ?? task;
   if (typeof taskName !== 'string' || taskName === '') {
-    throw new InputError('a job needs the name of its task', [{ path: 'task_name', message: 'must be a name' }]);
+    throw new InputError('a job needs its task, or the name of its task', [
+      { path: 'task_name', message: 'must be a name' },
+    ]);
   }
   if (!isJobId(id))
     throw new InputError('the job id must be a non-empty string', [
       { path: 'job_id', message: 'must be a non-empty string' },
     ]);
-  const definition = app.registry.find(taskName);
+  const definition = own ?? app.registry.find(taskName);
   await checkArguments(definition, given.args ?? [], given.kwargs ?? {});
   const priority = given.priority ?? priorityIn(metadata);
   const sendOptions: SendOptions = {
@@ -75,7 +89,8 @@ export async function createJob(
     job_type: jobType ?? null,
     user_id: userOf(userId ?? metadata['user_id']),
   };
-  if (!(await store.transitions.create(id, meta, messageOf(taskName, sendOptions), etaMs))) {
+  const message = { ...messageOf(taskName, sendOptions), ...shownArguments(app.config, sendOptions) };
+  if (!(await store.transitions.create(id, meta, message, etaMs))) {
     // The id is already in use. The error normally carries the status of the existing job, but there may be none to
     // read: a deleted job leaves a marker in Redis that still blocks its id. Report `unknown` then.
     throw new JobConflictError(`job ${id} already exists`, (await reader.one(id))?.status ?? 'unknown');

@@ -6,13 +6,14 @@ import type { Backend } from '../backend/backend.ts';
 import { FINAL_STATUSES } from '../features/jobs/store/status.ts';
 import { Wakeup } from '../util/async/wakeup.ts';
 import type { Job } from './job.ts';
+import type { FollowedJob } from './reader.ts';
 import { jsonText } from '../util/values/json-text.ts';
 
 const POLL_INTERVAL_MS = 2000;
 
 export interface EventPorts {
   readonly backend: Backend;
-  readonly read: () => Promise<Job>;
+  readonly read: () => Promise<FollowedJob>;
 }
 
 export async function* jobEvents(
@@ -26,28 +27,31 @@ export async function* jobEvents(
     stopping.abort();
     wakeup.notify();
   };
+  const watched = new Set<string>();
+  const watch = (taskId: string): void => {
+    watched.add(taskId);
+    void backend
+      .wait(taskId, { signal: stopping.signal, onUpdate: () => wakeup.notify() })
+      .catch(() => undefined)
+      .finally(() => wakeup.notify());
+  };
   signal?.addEventListener('abort', stop, { once: true });
   if (signal?.aborted === true) stop();
   try {
-    const first = await read();
-    let last = jsonText(first);
-    yield first;
-    if (FINAL_STATUSES.has(first.status)) return;
-    const subscription = backend
-      .wait(id, { signal: stopping.signal, onUpdate: () => wakeup.notify() })
-      .catch(() => undefined)
-      .finally(() => wakeup.notify());
-    void subscription;
-    while (!stopping.signal.aborted) {
-      const job = await read();
+    let last: string | undefined;
+    do {
+      const { job, reporterId } = await read();
       const text = jsonText(job);
       if (text !== last) {
         last = text;
         yield job;
       }
       if (FINAL_STATUSES.has(job.status)) return;
-      await wakeup.wait(POLL_INTERVAL_MS);
-    }
+      const unwatched = [...new Set([id, reporterId])].filter((each) => !watched.has(each));
+      // After a new subscription, read again at once, because a change may have come before it.
+      if (unwatched.length > 0) unwatched.forEach(watch);
+      else await wakeup.wait(POLL_INTERVAL_MS);
+    } while (!stopping.signal.aborted);
   } finally {
     signal?.removeEventListener('abort', stop);
     stopping.abort();

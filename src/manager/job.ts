@@ -5,6 +5,7 @@ import { factsOf } from '../features/jobs/store/facts.ts';
 import { FINAL_STATUSES, isLost, PAUSED, statusOf, type JobStatus } from '../features/jobs/store/status.ts';
 import type { IndexEntry } from '../features/jobs/store/job-index.ts';
 import { parseTimestamp, type StoredJob } from '../features/jobs/store/store.ts';
+import { loads } from '../protocol/serializers/json.ts';
 import { isoformat } from '../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
@@ -18,6 +19,19 @@ export interface JobError {
   readonly message: string;
   /** The stack trace, or null if none was stored. */
   readonly traceback: string | null;
+}
+
+/** A job's report of how far it is. `task.progress()` and lists set all named fields, but other reporters may not. */
+export interface JobProgress {
+  /** The number of finished units of work. */
+  readonly current?: number;
+  /** The number of all units, or 0 if it is not known. */
+  readonly total?: number;
+  /** The finished share, as a whole number from 0 to 100. */
+  readonly percentage?: number;
+  /** The text that the task reported with it. */
+  readonly message?: string;
+  readonly [field: string]: unknown;
 }
 
 /** A snapshot of a job: its status, progress and outcome, and its links to the jobs before and after it. */
@@ -42,8 +56,11 @@ export interface Job {
   readonly completedAt: string | null;
   /** Earliest start time, or null if the job starts as soon as a worker is free. */
   readonly eta: string | null;
-  /** The latest progress that the task reported: `current`, `total`, `percentage`, `message` and any custom fields. */
-  readonly progress: Readonly<Record<string, unknown>> | null;
+  /**
+   * The latest progress that the task reported. A paused or failed job keeps it. Except in lists, a resumed job has that
+   * of the job that continues it.
+   */
+  readonly progress: JobProgress | null;
   /** The last 1,000 steps that the job has started. Empty in job lists, and once the job is completed or cancelled. */
   readonly steps?: readonly JobStep[];
   /** The task's return value, or null if the task has not succeeded. */
@@ -125,7 +142,7 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
     startedAt: textOrNull(meta?.started_at) ?? record?.startedAt ?? null,
     completedAt: isFinal ? (textOrNull(meta?.completed_at) ?? record?.endedAt ?? taskMeta?.dateDone ?? null) : null,
     eta: record?.etaMs == null ? null : isoformat(record.etaMs),
-    progress: progressOf(taskMeta),
+    progress: progressOf(taskMeta) ?? lastProgressOf(status, stored),
     steps: [],
     result: taskMeta?.status === 'SUCCESS' ? taskMeta.result : null,
     error: errorOf(status, taskMeta),
@@ -179,9 +196,19 @@ export function isJobId(id: unknown): id is string {
   return typeof id === 'string' && id !== '';
 }
 
-function progressOf(task: TaskMeta | null): Readonly<Record<string, unknown>> | null {
+function progressOf(task: TaskMeta | null): JobProgress | null {
   if (task === null || (task.status !== 'PROGRESS' && task.status !== PAUSED)) return null;
   return isObjectNotArray(task.result) ? task.result : null;
+}
+
+function lastProgressOf(status: JobStatus, { record }: StoredJob): JobProgress | null {
+  if (record?.lastProgress == null || (status !== 'paused' && status !== 'resumed' && status !== 'failed')) return null;
+  try {
+    const progress = loads(record.lastProgress);
+    return isObjectNotArray(progress) ? progress : null;
+  } catch {
+    return null;
+  }
 }
 
 /**

@@ -11,6 +11,8 @@ import { checkOptions } from '../canvas/call-checks.ts';
 import type { Backend } from '../backend/backend.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
 import type { Celeriac } from '../app/app.ts';
+import type { Task } from '../client/task.ts';
+import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { JobConflictError, JobNotFoundError } from '../errors.ts';
 import { readCheckpoint, savedAtOf } from '../features/jobs/store/checkpoint.ts';
 import { CANCELLED, closeJob } from '../features/jobs/store/ending.ts';
@@ -31,7 +33,7 @@ import { JobSender } from './job-sender.ts';
 import { isHalfCancelled, isJobId, indexEntryOf, type Job } from './job.ts';
 import { JobList, type JobPage, type JobQuery } from './list.ts';
 import { Members } from '../features/jobs/store/members.ts';
-import { JobReader } from './reader.ts';
+import { JobReader, type FollowedJob } from './reader.ts';
 import { Repair } from './repair.ts';
 import { conflict, Resumption } from './resumption.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
@@ -110,14 +112,18 @@ export class JobManager {
   /**
    * Creates a job, sends its task, and returns the job id.
    *
+   * @param task - a task's name, or the task itself, whose types the arguments must then have.
    * @throws InputError if the task is registered in this app and the arguments do not match its parameters.
    * @throws ConfigError or EncodeError if the task cannot be sent.
    * @throws JobConflictError if a job with this id already exists.
    */
-  async createJob(taskName: string, options: CreateJobOptions = {}): Promise<string> {
+  async createJob<Args extends readonly unknown[] = readonly unknown[], Kwargs extends AnyKwargs = AnyKwargs>(
+    task: string | Task<Args, unknown, Kwargs>,
+    options: CreateJobOptions<NoInfer<Args>, NoInfer<Kwargs>> = {},
+  ): Promise<string> {
     checkOptions(arguments, 1);
     const { store, sender, reader } = await this.#open();
-    return createJob({ app: this.app, store, sender, reader }, taskName, options);
+    return createJob({ app: this.app, store, sender, reader }, task, options);
   }
 
   /**
@@ -304,12 +310,18 @@ export class JobManager {
   }
 
   /**
-   * Yields the job immediately and again after each change, until it has finished.
+   * Yields the job immediately and again after each change, until it has finished. After a resume, the job keeps its id,
+   * has the status `resumed`, and carries the progress of the job that continues it.
    * @throws JobNotFoundError if the job does not exist.
    */
   async *events(id: string, options: { readonly signal?: AbortSignal } = {}): AsyncGenerator<Job, void, undefined> {
-    const { backend } = await this.#open();
-    yield* jobEvents({ backend, read: () => this.getJob(id) }, id, options.signal);
+    const { backend, reader } = await this.#open();
+    const read = async (): Promise<FollowedJob> => {
+      const followed = isJobId(id) ? await reader.followed(id) : null;
+      if (followed === null) throw new JobNotFoundError(id);
+      return followed;
+    };
+    yield* jobEvents({ backend, read }, id, options.signal);
   }
 
   /** Returns the number of jobs per status, according to the job index. */

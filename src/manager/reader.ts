@@ -28,6 +28,11 @@ export interface JobChunk {
   readonly bytes: number;
 }
 
+export interface FollowedJob {
+  readonly job: Job;
+  readonly reporterId: string;
+}
+
 const MAX_CHUNK_JOBS = 100;
 /** Maximum stored size, in bytes, of a result that is included in a job list. */
 const MAX_LISTED_RESULT_BYTES = 65_536;
@@ -45,6 +50,27 @@ export class JobReader {
 
   /** Returns the job with its full result and its steps, or null if it does not exist. */
   async one(id: string): Promise<Job | null> {
+    return (await this.followed(id))?.job ?? null;
+  }
+
+  /** Like `one`, and also names the job that reports its progress. That is its latest successor if it was resumed. */
+  async followed(id: string): Promise<FollowedJob | null> {
+    const job = await this.#withSteps(id);
+    if (job === null) return null;
+    const seen = new Set([id]);
+    let [latest, progress] = [job, job.progress];
+    while (latest.status === 'resumed' && latest.resumedAs !== null && !seen.has(latest.resumedAs)) {
+      seen.add(latest.resumedAs);
+      const next = await this.#chunker.add(latest.resumedAs);
+      if (next === null) break;
+      // A successor without progress has yet to start, or has just ended. A restart begins at nothing.
+      progress = next.progress ?? (next.metadata['restarted_from'] === latest.jobId ? null : progress);
+      latest = next;
+    }
+    return { job: { ...job, progress }, reporterId: latest.jobId };
+  }
+
+  async #withSteps(id: string): Promise<Job | null> {
     const job = await this.#chunker.add(id);
     if (job === null || job.status === 'completed' || job.status === 'cancelled') return job;
     const steps = (await readSteps(this.#ports.store, id)) ?? [];

@@ -12,6 +12,7 @@ import { DecodeError, JobConflictError } from '../errors.ts';
 import { callOf } from '../features/jobs/store/call.ts';
 import { withoutOrigin } from '../features/jobs/store/continuation.ts';
 import { CHECKPOINT_KEYWORDS, METADATA_HEADER, ORIGINAL_KEYWORD, RESUMES_HEADER } from '../protocol/job-message.ts';
+import { storeLastProgress } from '../features/jobs/store/last-progress.ts';
 import type { JobMeta } from '../features/jobs/store/meta.ts';
 import type { MessageRecord } from '../features/jobs/store/record.ts';
 import { FINAL_STATUSES, PAUSED } from '../features/jobs/store/status.ts';
@@ -283,6 +284,7 @@ export class Resumption {
     // earlier resume reserved this id, copied the old job's checkpoint to it and crashed. This restart then got the
     // same id, because it was already stored on the old job.
     if (!isResume) await store.forgetProgress(id);
+    else if (job.progress !== null) await storeLastProgress(store, id, job.progress);
     await sender.send(id, meta, async (mark) => {
       if (old.hasEnded) await resetRest(next.chain, { app, backend });
       await sendAgain(app, id, withSendMark(next, mark), etaMs === null ? null : new Date(etaMs));

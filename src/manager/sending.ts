@@ -3,11 +3,14 @@
  */
 import { hostname } from 'node:os';
 import type { Celeriac } from '../app/app.ts';
-import type { SendOptions } from '../client/send.ts';
+import { HIDDEN_ARGUMENTS, type SendOptions } from '../client/send.ts';
+import type { Config } from '../config/config.ts';
 import { InputError, ValidationError } from '../errors.ts';
 import type { MessageRecord } from '../features/jobs/store/record.ts';
 import { anonNodename } from '../protocol/nodename.ts';
 import { buildTaskMessage } from '../protocol/task-publish.ts';
+import { Tuple } from '../protocol/values/python-repr.ts';
+import { saferepr } from '../protocol/values/saferepr.ts';
 import { isTooManyArguments } from '../tasks/arguments/binding.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 
@@ -75,6 +78,23 @@ export function messageOf(task: string, options: SendOptions): MessageRecord {
   };
 }
 
+/** Returns the texts that logs and monitors show for a call's arguments, as its sender builds them. */
+export function shownArguments(
+  { celeriacHideArguments, taskReprMaxlevels: levels }: Config,
+  {
+    args = [],
+    kwargs = {},
+    argsrepr,
+    kwargsrepr,
+  }: Pick<Partial<MessageRecord>, 'args' | 'kwargs' | 'argsrepr' | 'kwargsrepr'>,
+): { argsrepr: string; kwargsrepr: string } {
+  const hidden = celeriacHideArguments ? HIDDEN_ARGUMENTS : undefined;
+  return {
+    argsrepr: argsrepr ?? hidden?.argsrepr ?? saferepr(new Tuple(args), undefined, levels),
+    kwargsrepr: kwargsrepr ?? hidden?.kwargsrepr ?? saferepr(kwargs, undefined, levels),
+  };
+}
+
 /** Publishes a stored message with the given task id. */
 export async function sendAgain(
   app: Celeriac,
@@ -95,6 +115,7 @@ export async function sendAgain(
     task: message.task,
     args: message.args,
     kwargs: message.kwargs,
+    ...shownArguments(config, message),
     headers: message.headers,
     eta,
     rootId: message.rootId,

@@ -4,7 +4,7 @@
  */
 /* oxlint-disable no-unused-vars, typescript/no-unnecessary-type-parameters -- names stand here for their types alone */
 import { z } from 'zod';
-import { taskCatalog, taskClient, type Celeriac, type Task } from '../../src/index.ts';
+import { taskCatalog, taskClient, type Celeriac, type JobManager, type Task } from '../../src/index.ts';
 import { type EventHandler, type EventHandlers } from '../../src/types.ts';
 
 /** Compiles only for two types that are the same. */
@@ -97,4 +97,19 @@ export async function byTypeAlone(): Promise<void> {
   await task('invite').delay({ to: 'ada' });
   // @ts-expect-error -- a required key is missing
   await task('invite').applyAsync({ kwargs: { days: 1 } });
+}
+
+export async function asJob(manager: JobManager): Promise<void> {
+  const report = app.task('reports.build', { bind: true, job: true }, (_task, _title: string, rows: number) => rows);
+  const mail = app.task('mails.send', { args: z.object({ to: z.string() }) }, ({ to }) => to);
+  await manager.createJob(report, { args: ['May', 3], userId: 'ann' });
+  await manager.createJob(mail, { kwargs: { to: 'ann' } });
+  await manager.createJob('by.name', { args: [1, 'any'], kwargs: { any: 1 } });
+  // @ts-expect-error the title is a string
+  await manager.createJob(report, { args: [3, 3] });
+  // @ts-expect-error the address is a string
+  await manager.createJob(mail, { kwargs: { to: 3 } });
+  const { progress } = await manager.getJob('id');
+  proof<Same<NonNullable<typeof progress>['current'], number | undefined>>();
+  proof<Same<NonNullable<typeof progress>['own'], unknown>>();
 }

@@ -16,7 +16,7 @@ const VALUES = `
 `;
 
 const TYPES = `
-  CacheOptions CircuitBreaker CircuitBreakerOptions Session ThrottleOptions ProcessOptions ProcessResult LoadPickleOptions CreateJobOptions Job JobError JobLogLine JobPage JobQuery JobStatus
+  CacheOptions CircuitBreaker CircuitBreakerOptions Session ThrottleOptions ProcessOptions ProcessResult LoadPickleOptions CreateJobOptions Job JobError JobLogLine JobPage JobProgress JobQuery JobStatus
   JobStep CursorOptions CursorResult CursorSource BatchContext BatchOptions SnoozeOptions
   DeadLetter DeadLetterChoice DeadLetterPage DeadLetterQuery DeadLetters
   PauseOptions PauseReport QueueStatus TaskPlace WaitsFor Whereabouts WhyOptions

@@ -3,6 +3,7 @@ import type { Feature } from '../../client/feature.ts';
 import { METADATA_HEADER, resumedIds, RESUMES_HEADER } from '../../protocol/job-message.ts';
 import { cleanupCompletedJobs, healthCheck } from './maintenance.ts';
 import { jobKeys } from './store/keys.ts';
+import { isCanvasMember, sentJobRegistrar } from './sent-jobs.ts';
 import { JOB_OPTIONS } from './options.ts';
 
 export const jobs: Feature = {
@@ -16,6 +17,14 @@ export const jobs: Feature = {
     },
     { name: 'celery.health_check', params: [], run: () => healthCheck(app) },
   ],
+
+  sending(app, { configured }) {
+    const register = sentJobRegistrar(app);
+    return {
+      onQueued: (definition, options) =>
+        configured.annotate(definition).options.job === true && !isCanvasMember(options) ? register : undefined,
+    };
+  },
 
   runtime: (config) => (config === undefined ? {} : { jobKeys: jobKeys(config) }),
 

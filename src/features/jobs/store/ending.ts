@@ -5,6 +5,7 @@ import { toWireException, type WireException } from '../../../protocol/exception
 import { FAILURE, IGNORED, REJECTED, REVOKED, SUCCESS } from '../../../protocol/states.ts';
 import { continuedJobs, ownerOf } from './continuation.ts';
 import type { KnownJob } from './known-job.ts';
+import { keepLastProgress } from './last-progress.ts';
 import type { MessageRecord } from './record.ts';
 import { nowIso, type JobStore } from './store.ts';
 import type { JobStatus } from './status.ts';
@@ -63,6 +64,7 @@ export async function finishIdleJob(
   if (message !== null) await follow({ id, ...message }, exception, state);
   const status = state === REVOKED ? 'cancelled' : 'failed';
   const continued = await continuedJobs(store, id, message?.headers ?? {}, ownerOf(await store.readOne(id)));
+  if (status === 'failed') await keepLastProgress({ store, backend }, id, continued);
   for (const one of [...continued, id]) {
     await backend.store({ taskId: one, state, result: exception, traceback: null, children: [] });
     await closeJob(store, one, { status, startedAt: null, completedAt: nowIso() });

@@ -42,6 +42,9 @@ export interface MessageRecord {
   /** The routing key, which is the queue name if `exchange` is empty. */
   readonly routingKey: string;
   readonly priority: number | null;
+  /** The arguments as logs and monitors show them, in which the sender may have hidden secrets. Older records lack them. */
+  readonly argsrepr?: string | null;
+  readonly kwargsrepr?: string | null;
 }
 
 /** The routing information with which a message was delivered. */
@@ -75,6 +78,8 @@ export function recordOf(headers: TaskHeaders, body: TaskBody, origin: MessageOr
     exchange: origin.exchange,
     routingKey: origin.routingKey,
     priority: origin.priority,
+    argsrepr: headers.argsrepr,
+    kwargsrepr: headers.kwargsrepr,
   };
 }
 
@@ -176,6 +181,8 @@ export const FIELD = {
    */
   endedAs: 'ended_as',
   endedAt: 'ended_at',
+  /** The progress that the job reported before its last failure, retry or pause, as JSON (last-progress.ts). */
+  lastProgress: 'last_progress',
 } as const;
 
 /** The parsed fields of the hash `celeriac:job:<id>`, except for the message, which may be large. */
@@ -200,6 +207,7 @@ export interface JobRecord {
   readonly hasEnded: boolean;
   readonly endedAs: JobStatus | null;
   readonly endedAt: string | null;
+  readonly lastProgress?: string | null;
 }
 
 export const RECORD_FIELDS = [
@@ -223,6 +231,7 @@ export const RECORD_FIELDS = [
   FIELD.hasEnded,
   FIELD.endedAs,
   FIELD.endedAt,
+  FIELD.lastProgress,
 ] as const;
 
 /**
@@ -253,6 +262,7 @@ export function readRecord(values: readonly unknown[]): JobRecord | null {
     hasEnded: of(FIELD.hasEnded) === '1',
     endedAs: readStatus(of(FIELD.endedAs)),
     endedAt: of(FIELD.endedAt),
+    lastProgress: of(FIELD.lastProgress),
   };
 }
 

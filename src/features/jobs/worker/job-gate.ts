@@ -22,6 +22,7 @@ import { predecessors, handedOn } from '../../continuation/worker/continuation.t
 import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
 import { completeWithOutcome } from './job-already-done.ts';
 import { closeIfFailed, closeStartedJob, type StartedJob } from './job-closing.ts';
+import { keepLastProgress } from '../store/last-progress.ts';
 import type { KnownJob } from '../store/known-job.ts';
 import type { Runner } from '../store/transition-scripts.ts';
 import type { JobStart, StartResult, StatusUpdate } from '../store/transitions.ts';
@@ -101,6 +102,7 @@ export class JobGate {
     this.#running.delete(request.delivery);
     const checkpoint = checkpointFromKwargs(request.kwargs) ?? null;
     const message = recordOf({ ...headers, custom: { ...headers.custom, [CALL_HEADER]: call } }, body, deliveryInfo);
+    await keepLastProgress(this.#ports, id);
     const shelving = await untilWritten(() => store.shelve(id, message, checkpoint), signal);
     if (shelving === 'cancelled') await this.#cancel(id, message);
     if (shelving !== 'shelved') return shelving;
@@ -129,6 +131,8 @@ export class JobGate {
   /** Stores a run's state before it updates the job, so that a client that sees the job finished can read its result. */
   async store({ id, delivery }: Request, record: ResultRecord, write: (() => Promise<void>) | null): Promise<void> {
     if (write !== null && record.state === 'SUCCESS') await this.#succeeding(id);
+    const running = record.state === 'SUCCESS' ? undefined : this.#running.get(delivery);
+    if (running !== undefined) await keepLastProgress(this.#ports, id, running.continues);
     await write?.();
     await this.#ended(delivery, record);
   }
