@@ -6,7 +6,6 @@ import { randomUUID } from 'node:crypto';
 import type { Celeriac } from '../app/app.ts';
 import type { SendOptions } from '../client/send.ts';
 import type { Task } from '../client/task.ts';
-import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { InputError, JobConflictError } from '../errors.ts';
 import { indexEntry } from '../features/jobs/store/job-index.ts';
 import { METADATA_HEADER } from '../protocol/job-message.ts';
@@ -21,14 +20,7 @@ import { checkArguments, messageOf, optionsOfTask, shownArguments } from './send
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 
 /** Options of `JobManager.createJob()`: the send options, and the data by which jobs are listed. */
-export interface CreateJobOptions<
-  Args extends readonly unknown[] = readonly unknown[],
-  Kwargs extends AnyKwargs = AnyKwargs,
-> extends Omit<SendOptions, 'taskId'> {
-  /** The positional arguments for the task's handler. */
-  readonly args?: Readonly<Partial<Args>>;
-  /** The keyword arguments, which are matched to the handler's parameters by name. */
-  readonly kwargs?: Kwargs;
+export interface CreateJobOptions extends Omit<SendOptions, 'taskId'> {
   /** Free-form category by which job lists can be filtered. */
   readonly jobType?: string;
   /** Arbitrary data to store with the job. The task receives it in the `metadata` header. */
@@ -51,7 +43,7 @@ export interface CreationPorts {
  */
 export async function createJob(
   { app, store, sender, reader }: CreationPorts,
-  task: string | Pick<Task, 'name' | 'definition'>,
+  task: string | Task,
   options: CreateJobOptions,
 ): Promise<string> {
   const { jobType, metadata = {}, userId, jobId: id = randomUUID(), ...given } = options;

@@ -11,7 +11,7 @@ import { checkOptions } from '../canvas/call-checks.ts';
 import type { Backend } from '../backend/backend.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
 import type { Celeriac } from '../app/app.ts';
-import type { Task } from '../client/task.ts';
+import type { ApplyOptions, Task } from '../client/task.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { JobConflictError, JobNotFoundError } from '../errors.ts';
 import { readCheckpoint, savedAtOf } from '../features/jobs/store/checkpoint.ts';
@@ -112,15 +112,18 @@ export class JobManager {
   /**
    * Creates a job, sends its task, and returns the job id.
    *
-   * @param task - a task's name, or the task itself, whose types the arguments must then have.
    * @throws InputError if the task is registered in this app and the arguments do not match its parameters.
    * @throws ConfigError or EncodeError if the task cannot be sent.
    * @throws JobConflictError if a job with this id already exists.
    */
-  async createJob<Args extends readonly unknown[] = readonly unknown[], Kwargs extends AnyKwargs = AnyKwargs>(
-    task: string | Task<Args, unknown, Kwargs>,
-    options: CreateJobOptions<NoInfer<Args>, NoInfer<Kwargs>> = {},
-  ): Promise<string> {
+  createJob(taskName: string, options?: CreateJobOptions): Promise<string>;
+  /** Takes the task itself, so that the arguments are typed: `manager.createJob(add, { args: [2, 2] })`. */
+  createJob<Args extends readonly unknown[], Kwargs extends AnyKwargs>(
+    task: Task<Args, unknown, Kwargs> | string,
+    options?: Omit<CreateJobOptions, 'args' | 'kwargs'> &
+      Pick<ApplyOptions<NoInfer<Args>, NoInfer<Kwargs>>, 'args' | 'kwargs'>,
+  ): Promise<string>;
+  async createJob(task: Task | string, options: CreateJobOptions = {}): Promise<string> {
     checkOptions(arguments, 1);
     const { store, sender, reader } = await this.#open();
     return createJob({ app: this.app, store, sender, reader }, task, options);
