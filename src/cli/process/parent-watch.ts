@@ -16,8 +16,12 @@ export const SHELLS = /^(?:ba|da|a|z|k)?sh$|^busybox$/u;
  */
 export const NPM_VARIABLES = ['npm_command', 'npm_lifecycle_event'] as const;
 
+export function isUnderNpm(env: NodeJS.ProcessEnv): boolean {
+  return NPM_VARIABLES.some((name) => env[name] !== undefined);
+}
+
 export function stopWithNpm(env: NodeJS.ProcessEnv = process.env): void {
-  if (NPM_VARIABLES.every((name) => env[name] === undefined)) return;
+  if (!isUnderNpm(env)) return;
   const before = ancestorPids();
   const timer = setInterval(() => {
     if (ancestorPids() === before) return;

@@ -10,9 +10,14 @@
  *
  * REMAP_SIGTERM=SIGQUIT makes TERM act as QUIT. The remote `shutdown` command always causes a warm shutdown, regardless
  * of REMAP_SIGTERM. If a cold shutdown exceeds its deadline, the process exits.
+ *
+ * Differs from Celery: a signal that arrives again at once counts once. The terminal sends Ctrl+C to the whole process
+ * group, and a parent such as npm or `node --watch` forwards it too.
  */
 import { EX_FAILURE, EX_OK } from '../base/exit-codes.ts';
 import { setTimeout } from '../../util/async/timers.ts';
+import { isUnderNpm } from './parent-watch.ts';
+import { REPEATED_WITHIN_MS } from './signalled.ts';
 
 export type ShutdownMode = 'warm' | 'soft' | 'cold';
 
@@ -36,6 +41,9 @@ export interface ShutdownOptions {
  * messages it holds.
  */
 const COLD_DEADLINE_MS = 10_000;
+
+/** How long a repeated signal is ignored if no package manager is involved. A second key press takes longer. */
+const DUPLICATE_WITHIN_MS = 100;
 
 export interface ShutdownHandle {
   readonly failed: Promise<never>;
@@ -85,13 +93,24 @@ export function stopOnSignals(options: ShutdownOptions): ShutdownHandle {
     exit(EX_FAILURE);
   };
 
-  signals.on('SIGTERM', () => {
-    if (isRemapped) quit('SIGTERM');
-    else warm('SIGTERM', EX_OK);
-  });
+  const withinMs = isUnderNpm(env) ? REPEATED_WITHIN_MS : DUPLICATE_WITHIN_MS;
+  const onDistinct = (signal: NodeJS.Signals, listener: () => void): void => {
+    let isRecent = false;
+    signals.on(signal, () => {
+      if (isRecent) return;
+      isRecent = true;
+      // A task may block the event loop for longer than this time. The duplicate is then read after the timers, and
+      // before the immediates.
+      setTimeout(() => setImmediate(() => (isRecent = false)), withinMs).unref();
+      listener();
+    });
+  };
+
+  if (isRemapped) onDistinct('SIGTERM', () => quit('SIGTERM'));
+  else signals.on('SIGTERM', () => warm('SIGTERM', EX_OK));
   signals.on('SIGHUP', () => warm('SIGHUP', EX_OK));
   signals.on('SIGQUIT', () => quit('SIGQUIT'));
-  signals.on('SIGINT', () => {
+  onDistinct('SIGINT', () => {
     interrupts += 1;
     if (interrupts > 1) {
       quit('SIGINT');

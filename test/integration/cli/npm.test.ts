@@ -1,9 +1,12 @@
-/** npm and npx exit on SIGTERM without forwarding it. A worker that they started must detect this and stop. */
+/** A worker under npm, which forwards a signal only if the script uses `exec`, and then also one from the terminal. */
 import { beforeAll, expect, test } from '@jest/globals';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { tempFolder, useRedis } from '../../support/fixture.ts';
+import { Celeriac } from '../../../src/index.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { closedGate } from '../../support/gate.ts';
 import { launch } from '../../support/processes.ts';
+import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const command = `node ${join(root, 'dist', 'cli', 'main.js')} -A ${join(root, 'test', 'fixtures', 'apps', 'interop.mjs')}`;
@@ -23,4 +26,24 @@ test('a worker does a warm shutdown when the npm process that started it exits',
   // This also waits for the worker, because the output stays open until the last writer exits.
   await npm.stop();
   expect(npm.output()).toContain('worker: Warm shutdown (MainProcess)');
+});
+
+test('one Ctrl+C, which the terminal and npm both deliver, lets the running task finish', async () => {
+  const pidfile = join(folder, 'worker.pid');
+  const scripts = { worker: `exec ${command} worker -l info --pidfile ${pidfile}` };
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'shop', private: true, scripts }));
+  const broker = server.freshDb();
+  const env = { ...process.env, INTEROP_BROKER: broker, INTEROP_BACKEND: broker };
+  const npm = await launch('npm', ['--prefix', folder, 'run', 'worker'], env, / ready\./);
+  const app = autoClose(new Celeriac('shop', { brokerUrl: broker, resultBackend: broker }));
+  const gate = closedGate();
+  const result = await app.sendTask('tasks.gated', { args: [gate.path] });
+  await until('it runs', () => gate.hasBegun());
+  process.kill(Number(readFileSync(pidfile, 'utf8')), 'SIGINT');
+  await npm.kill('SIGINT');
+  await until('the shutdown begins', () => npm.output().includes('Warm shutdown'));
+  gate.open();
+  await npm.ended;
+  expect(npm.output()).not.toContain('will terminate all');
+  expect(await result.state()).toBe('SUCCESS');
 });

@@ -32,6 +32,13 @@ async function exit(worker: RunningWorker, signals: readonly NodeJS.Signals[]): 
     // Wait until the worker has logged each signal before sending the next.
     const before = worker.output().length;
     worker.child.kill(signal);
+    // An immediate repetition of Ctrl+C is ignored, so press it until it counts.
+    if (signal === 'SIGINT' && index > 0)
+      await until('the second Ctrl+C counts', () => {
+        const hasCounted = worker.output().includes('will terminate all', before);
+        if (!hasCounted) worker.child.kill(signal);
+        return hasCounted;
+      });
     if (index < signals.length - 1)
       await until('the signal is logged', () => worker.output().includes('shutdown', before));
   }

@@ -63,7 +63,10 @@ describe('shutdown signals', () => {
     'the worker uses the expected shutdown mode, messages and exit code for %s',
     async (_what, sent, soft, env, modes, said, code) => {
       const stopping = stage(soft, env);
-      for (const signal of sent) stopping.signals.emit(signal);
+      for (const signal of sent) {
+        stopping.signals.emit(signal);
+        jest.advanceTimersByTime(150);
+      }
       expect([stopping.modes, stopping.said, stopping.codes]).toEqual([modes, said, []]);
       stopping.finish();
       await Promise.resolve();
@@ -71,6 +74,21 @@ describe('shutdown signals', () => {
       expect(stopping.codes[0]).toBe(code);
     },
   );
+
+  test.each([
+    ['Ctrl+C', 'SIGINT', {}, 50, ['warm', 'soft', 'cold']],
+    ['Ctrl+C under npm', 'SIGINT', { npm_command: 'run' }, 900, ['warm', 'soft', 'cold']],
+    ['a remapped TERM under npm', 'SIGTERM', { npm_command: 'run', REMAP_SIGTERM: 'SIGQUIT' }, 900, ['soft', 'cold']],
+  ])('%s counts once each time that a parent forwards it too', (_what, signal, env, delayMs, expected) => {
+    const { signals, modes } = stage(30, env);
+    for (const index of expected.keys()) {
+      signals.emit(signal);
+      jest.advanceTimersByTime(delayMs);
+      signals.emit(signal);
+      expect(modes).toEqual(expected.slice(0, index + 1).map((mode) => `${mode} ${signal}`));
+      jest.advanceTimersByTime(200);
+    }
+  });
 
   test('a third QUIT ends the process', () => {
     const { signals, codes } = stage();
