@@ -11,7 +11,6 @@ import { setTimeout } from '../../util/async/timers.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { Audit } from './audit.ts';
 import { Authenticator } from './auth.ts';
-import { jsonBody } from './body.ts';
 import { setPrincipal, type ApiContext } from './context.ts';
 import { cors } from './cors.ts';
 import { EventSenders } from './event-senders.ts';
@@ -153,7 +152,7 @@ export async function createApi(
     next();
   };
   const routes = [...(hasJobs ? [] : [noJobRoutes()]), operationRoutes(context, AUTHENTICATED_OPERATIONS)];
-  app.use('/api/v1', authenticate, perCaller, jsonBody(config.celeriacManagerMaxBodyBytes), ...routes);
+  app.use('/api/v1', authenticate, perCaller, ...routes);
   app.use('/metrics', authenticate, perCaller, (request: Request, response: Response) =>
     response.redirect(308, request.baseUrl.replace(/metrics$/iu, 'api/v1/metrics')),
   );

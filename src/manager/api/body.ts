@@ -3,77 +3,75 @@
  * Integers of any size are preserved, and NaN and Infinity are rejected. An oversized body is rejected as soon as it
  * exceeds the limit, without waiting for the rest of the upload.
  */
-import type { Readable } from 'node:stream';
-import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib';
-import type { Request, RequestHandler } from 'express';
+import { finished } from 'node:stream';
+import { promisify } from 'node:util';
+import { brotliDecompress, gunzip, inflate } from 'node:zlib';
+import type { Request } from 'express';
 import { decodeText } from '../../config/read-text.ts';
 import { jsonHint } from '../../config/env-values.ts';
 import { DecodeError, InputError } from '../../errors.ts';
 import { loads } from '../../protocol/serializers/json.ts';
 import { httpError } from './problem.ts';
 
-const DECODERS = { gzip: createGunzip, deflate: createInflate, br: createBrotliDecompress } as const;
+const DECODERS = { gzip: promisify(gunzip), deflate: promisify(inflate), br: promisify(brotliDecompress) } as const;
 
 /**
- * Returns middleware that parses a JSON body into `request.body`.
- * @param limit - maximum body size in bytes, measured after decompression.
+ * Parses a JSON body into `request.body`. Call it only after the caller's role has been checked.
+ * @param limit - maximum body size in bytes, both as sent and after decompression.
  */
-export function jsonBody(limit: number): RequestHandler {
-  return async (request, _response, next) => {
-    const { 'transfer-encoding': encoding, 'content-length': length = '0' } = request.headers;
-    if (encoding === undefined && Number(length) === 0) {
-      next();
-      return;
-    }
-    if (request.is(['json', '+json']) === false)
-      throw httpError(415, 'the body must be JSON, with the header Content-Type: application/json');
-    if (Number(length) > limit) throw tooLarge(limit);
-    const bytes = await readAll(request, decodedStream(request), limit);
-    if (bytes.length > 0) request.body = parse(bytes);
-    next();
-  };
+export async function readJsonBody(request: Request, limit: number): Promise<void> {
+  const { 'transfer-encoding': transfer, 'content-length': length = '0' } = request.headers;
+  if (transfer === undefined && Number(length) === 0) return;
+  if (request.is(['json', '+json']) === false)
+    throw httpError(415, 'the body must be JSON, with the header Content-Type: application/json');
+  if (Number(length) > limit) throw tooLarge(limit);
+  const encoding = request.headers['content-encoding']?.toLowerCase() ?? 'identity';
+  if (encoding !== 'identity' && !Object.hasOwn(DECODERS, encoding))
+    throw httpError(415, `the content encoding ${encoding} is not known; use gzip, deflate or br`);
+  const sent = await readAll(request, limit);
+  const bytes = encoding === 'identity' ? sent : await decode(sent, encoding as keyof typeof DECODERS, limit);
+  if (bytes.length > 0) request.body = parse(bytes);
 }
 
 function tooLarge(limit: number): Error {
   return httpError(413, `the body is larger than ${limit} bytes`);
 }
 
-function decodedStream(request: Request): Readable {
-  const name = request.headers['content-encoding']?.toLowerCase() ?? 'identity';
-  if (name === 'identity') return request;
-  if (!Object.hasOwn(DECODERS, name))
-    throw httpError(415, `the content encoding ${name} is not known; use gzip, deflate or br`);
-  return request.pipe(DECODERS[name as keyof typeof DECODERS]());
+let lastDecoding: Promise<unknown> = Promise.resolve();
+
+/**
+ * Decompresses one body at a time in this process. A few bytes of brotli can make a decoder fill a window of 16 MiB
+ * before it returns anything, whatever the limit. The body is complete by now, so a slow upload delays no other request.
+ */
+async function decode(bytes: Buffer, encoding: keyof typeof DECODERS, limit: number): Promise<Buffer> {
+  const decoding = lastDecoding.then(() => DECODERS[encoding](bytes, { maxOutputLength: limit }));
+  lastDecoding = decoding.then(ignore, ignore);
+  try {
+    return await decoding;
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    if (code === 'ERR_BUFFER_TOO_LARGE') throw tooLarge(limit);
+    throw httpError(400, `the body cannot be read: it is not compressed as its Content-Encoding says (${message})`);
+  }
 }
 
-async function readAll(request: Request, source: Readable, limit: number): Promise<Buffer> {
+const ignore = (): void => undefined;
+
+function readAll(request: Request, limit: number): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let size = 0;
   return new Promise((resolve, reject) => {
-    const stop = (error: Error): void => {
-      source.removeAllListeners('data');
-      if (source !== request) {
-        request.unpipe();
-        source.destroy();
-      }
-      // The client may still be uploading. Keep reading and discarding its data, so that it does not block while
-      // sending and can receive the error response.
-      request.resume();
-      reject(error);
-    };
-    source.on('data', (chunk: Buffer) => {
+    request.on('data', (chunk: Buffer) => {
       size += chunk.length;
-      if (size > limit) stop(tooLarge(limit));
-      else chunks.push(chunk);
+      // Beyond the limit, keep reading and discard the data, so that the client does not block while sending and can
+      // receive the error response.
+      if (size <= limit) chunks.push(chunk);
+      else if (size - chunk.length <= limit) reject(tooLarge(limit));
     });
-    source.on('end', () => resolve(Buffer.concat(chunks)));
-    source.on('error', (cause) => {
-      const advice = source === request ? '' : `: it is not compressed as its Content-Encoding says (${cause.message})`;
-      stop(Object.assign(new Error(`the body cannot be read${advice}`, { cause }), { status: 400 }));
-    });
-    // A request also closes once it has been read completely, which is before a decoder has finished.
-    request.on('close', () => {
-      if (!request.readableEnded) stop(httpError(400, 'the connection closed before the body was complete'));
+    // This also reports a connection that closed while the caller was being checked.
+    finished(request, (error) => {
+      if (error) reject(httpError(400, 'the connection closed before the body was complete'));
+      else resolve(Buffer.concat(chunks));
     });
   });
 }

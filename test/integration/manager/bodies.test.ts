@@ -1,6 +1,6 @@
 /** A job runs with exactly the values in the HTTP request body, or the request is rejected. */
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import { brotliCompressSync, deflateSync, gzipSync } from 'node:zlib';
+import { brotliCompressSync, constants, deflateSync, gzipSync } from 'node:zlib';
 import type { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
@@ -85,6 +85,15 @@ describe.each([
     expect((await post(compress(jobOf('x'.repeat(3_000_000))))).status).toBe(413);
   });
 
+  test('is not read if the role of the caller forbids the request', async () => {
+    const statusOf = async (user: 'vera' | 'alice' | 'root', path: string) =>
+      (await api.ask({ ...keyOf(user), 'content-encoding': encoding }, 'POST', path, Buffer.from('broken'))).status;
+    expect([await statusOf('vera', '/jobs'), await statusOf('alice', '/cluster/queues/celery/pause')]).toEqual([
+      403, 403,
+    ]);
+    expect(await statusOf('root', '/cluster/queues/celery/pause')).toBe(400);
+  });
+
   test('is rejected with the reason if it is cut off or not compressed', async () => {
     for (const bytes of [compress(jobOf('x')).subarray(0, -5), Buffer.from(jobOf('x'))]) {
       const { status, body } = await post(bytes);
@@ -94,6 +103,20 @@ describe.each([
       ]);
     }
   });
+});
+
+test('concurrent brotli bodies that inflate past the limit do not each take a window of 16 MiB', async () => {
+  const params = { [constants.BROTLI_PARAM_QUALITY]: 2, [constants.BROTLI_PARAM_LGWIN]: 24 };
+  const body = brotliCompressSync(Buffer.alloc(20e6, ' '), { params });
+  const before = process.memoryUsage.rss();
+  let peak = before;
+  const post = async (): Promise<number> => {
+    const { status } = await api.ask({ ...alice, 'content-encoding': 'br' }, 'POST', '/jobs', body);
+    peak = Math.max(peak, process.memoryUsage.rss());
+    return status;
+  };
+  expect(new Set(await Promise.all(Array.from({ length: 40 }, post)))).toEqual(new Set([413]));
+  expect((peak - before) / 2 ** 20).toBeLessThan(200);
 });
 
 test.each([

@@ -1,8 +1,9 @@
 /**
  * Builds an Express router from operations. The checks of a request run in this order: the availability of Redis, the
- * caller's role, the input, and the owner of the job.
+ * caller's role, the input, and the owner of the job. The body is read only after the role, so a refusal costs little.
  */
 import { Router, type Request, type RequestHandler } from 'express';
+import { readJsonBody } from '../body.ts';
 import { pathId, principalOf, type ApiContext } from '../context.ts';
 import { describeAudience } from '../exit.ts';
 import { read } from '../input.ts';
@@ -52,6 +53,7 @@ async function perform(context: ApiContext, operation: Operation, request: Reque
   const access = accessOf(operation);
   if (access === 'admins') mustBeAdmin(principalOf(request), subject);
   if (access === 'viewers') mustSeeAll(principalOf(request), subject);
+  if (method === 'post') await readJsonBody(request, manager.app.config.celeriacManagerMaxBodyBytes);
   const input = inputOf(operation, request);
   const id = pathId(request);
   const job = access === 'owner' ? await manager.getJob(id) : undefined;
