@@ -132,7 +132,11 @@ export class RunsFile {
   }
 
   #write({ zone, runs }: StoredRuns): void {
-    const text = JSON.stringify({ format: FORMAT, version: 1, zone, entries: Object.fromEntries(runs) });
+    // celeriac 1.0.0 copies all stored fields over an entry's definition, so none may have the name of one of its fields.
+    const entries = [...runs].map(
+      ([name, { schedule, ...rest }]) => [name, { ...rest, lastSchedule: schedule }] as const,
+    );
+    const text = JSON.stringify({ format: FORMAT, version: 1, zone, entries: Object.fromEntries(entries) });
     if (text === this.#written) return;
     this.#warnIfShared();
     replaceFile(this.#path, text);
@@ -213,11 +217,13 @@ function parse(text: string): StoredRuns | null {
   const runs = new Map<string, StoredEntry>();
   for (const [name, stored] of Object.entries(data['entries'])) {
     if (!isRuns(stored)) continue;
-    const { pending, schedule, change } = stored;
+    // celeriac 1.1.0 writes `schedule`.
+    const { lastRunAt, totalRunCount, pending, schedule, lastSchedule = schedule, change } = stored;
     runs.set(name, {
-      ...stored,
+      lastRunAt,
+      totalRunCount,
       pending: readRun(pending),
-      schedule: trySchedule(schedule),
+      schedule: trySchedule(lastSchedule),
       change: readChange(change),
     });
   }
@@ -232,7 +238,7 @@ function trySchedule(value: unknown): Schedule | undefined {
   }
 }
 
-function isRuns(value: unknown): value is StoredEntry {
+function isRuns(value: unknown): value is EntryRuns & Readonly<Record<string, unknown>> {
   if (!isPlainObject(value)) return false;
   const { lastRunAt, totalRunCount } = value;
   return typeof lastRunAt === 'number' && isDate(lastRunAt) && Number.isInteger(totalRunCount);

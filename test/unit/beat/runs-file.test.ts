@@ -3,6 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { RunsFile, type StoredRuns } from '../../../src/beat/runs-file.ts';
+import { readSchedule } from '../../../src/beat/schedules/read-schedule.ts';
 import { ConfigError } from '../../../src/errors.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 
@@ -125,4 +126,18 @@ test('beat logs once that another beat uses the same schedule file', () => {
   first.save(after(6));
   const told = `ERROR beat: another beat writes to ${path}, too. If both run, everything is sent twice`;
   expect(log).toEqual([told, told]);
+});
+
+test('a stored schedule does not replace the definition in 1.0.0, and is also read under the name that 1.1.0 gives it', () => {
+  const path = join(folder(), 'schedule');
+  const schedule = readSchedule(60, 'schedule');
+  const file = new RunsFile(path, keepingLogger());
+  file.create({ zone: 'UTC', runs: new Map([['tick', { lastRunAt: 5, totalRunCount: 1, schedule }]]) });
+  const text = readFileSync(path, 'utf8');
+  const { entries } = JSON.parse(text) as { entries: { tick: object } };
+  expect(Object.keys(entries.tick)).toEqual(['lastRunAt', 'totalRunCount', 'lastSchedule']);
+  for (const stored of [text, text.replace('lastSchedule', 'schedule')]) {
+    writeFileSync(path, stored);
+    expect(file.read()?.runs.get('tick')?.schedule?.toJSON()).toEqual(schedule.toJSON());
+  }
 });
