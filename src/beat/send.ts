@@ -1,8 +1,11 @@
 /** Sends the tasks of due entries. Counterpart: Scheduler.apply_entry and apply_async of celery/beat.py, 5.6.3. */
 import { randomUUID } from 'node:crypto';
+import { explainError } from '../broker/base/error-hints.ts';
+import { brokerSettings } from '../broker/base/settings.ts';
 import { MarkPool, SEND_MARK } from '../broker/routing/send-marks.ts';
 import type { CoreApp } from '../client/app.ts';
 import { zoneOf } from '../config/zone.ts';
+import { RedisReplyError } from '../errors.ts';
 import { sentences } from '../log.ts';
 import { isOutage } from '../redis/base/classify-error.ts';
 import { toWireOptions } from '../tasks/options/send-options.ts';
@@ -55,7 +58,11 @@ export class EntrySender {
         this.#outage.failed(errorMessage(error), sentences.beatDisconnected(errorMessage(error), RETRY_SECONDS));
         return false;
       }
-      logger.error(sentences.dueTaskFailed(entry.name, errorMessage(error)), { error });
+      const isRefused = error instanceof RedisReplyError && error.reply === 'NOPERM';
+      const reason = isRefused
+        ? explainError(error, brokerSettings(this.#app.config, 'write').keys)
+        : errorMessage(error);
+      logger.error(sentences.dueTaskFailed(entry.name, reason), { error });
     }
     if (!run.isInherited) this.#marks.release(run.mark);
     return true;

@@ -102,6 +102,8 @@ export async function startPythonWorker(
     app?: string;
     env?: NodeJS.ProcessEnv;
     celery?: CeleryVersion;
+    /** Whether the worker uses mingle and gossip. */
+    hasPeers?: boolean;
   } = {},
 ): Promise<RunningWorker> {
   const python = findPython(options.celery) as string;
@@ -115,8 +117,7 @@ export async function startPythonWorker(
     'info',
     '-n',
     'python@%h',
-    '--without-mingle',
-    '--without-gossip',
+    ...(options.hasPeers === true ? [] : ['--without-mingle', '--without-gossip']),
     ...(options.args ?? ['-P', 'solo']),
   ];
   const env = environment(urls, {

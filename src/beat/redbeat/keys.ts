@@ -4,6 +4,7 @@
  */
 import { inHashSlotOf } from '../../redis/base/hash-tag.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import { withCommand } from '../../util/values/command-advice.ts';
 
 /**
  * Every beat can read a `standard` entry. An `extended` entry is a crontab with a time zone or the last day of the month,
@@ -79,6 +80,15 @@ export class RedBeatKeys {
   /** Returns the key of an entry: a hash with its definition and the field `meta`. */
   entry(name: string): string {
     return this.#key(name);
+  }
+
+  /** Says which keys the Redis user needs. Before version 7.2, Redis does not name the key that it refuses. */
+  get permissionAdvice(): string {
+    const pattern = `${this.#key('')}*`;
+    return withCommand(
+      `redbeat needs ${this.schedule('standard')} and the other keys ${pattern}. Allow them`,
+      `ACL SETUSER <name> ~${pattern}`,
+    );
   }
 
   #key(name: string): string {

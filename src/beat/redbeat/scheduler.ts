@@ -11,6 +11,7 @@
  * over within 30 seconds instead of 25 minutes.
  */
 import type { CoreApp } from '../../client/app.ts';
+import { RedisReplyError } from '../../errors.ts';
 import { humanDuration } from '../../log/celery-log-lines.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
 import { withUnlimitedRetries } from '../../redis/base/options.ts';
@@ -269,7 +270,8 @@ export class RedBeatScheduler implements Scheduler {
 
   #logOutage(error: unknown): void {
     if (this.#closing !== undefined) return;
-    const reason = errorMessage(error);
+    const isRefused = error instanceof RedisReplyError && error.reply === 'NOPERM';
+    const reason = `${errorMessage(error)}${isRefused ? `. ${this.#store.keys.permissionAdvice}` : ''}`;
     this.#outageLog.failed(reason, `beat: no access to the schedule in Redis, trying again: ${reason}`);
   }
 

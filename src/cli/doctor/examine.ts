@@ -4,6 +4,7 @@
  */
 import { ResultKeys } from '../../backend/redis/keys.ts';
 import { resultTarget } from '../../backend/open.ts';
+import { redbeatSettings } from '../../beat/redbeat/settings.ts';
 import { explainError } from '../../broker/base/error-hints.ts';
 import { brokerSettings, type BrokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../app/app.ts';
@@ -26,7 +27,13 @@ import { loses, type Finding, delays, surprises } from './finding.ts';
 import { machineFacts, machineFindings } from './machine.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { otherBackendFindings } from './other-backend.ts';
-import { subscribeFindings, resultPermissionFindings, permissionFindings } from './permissions.ts';
+import {
+  mayUseRedBeat,
+  redbeatPermissionFindings,
+  subscribeFindings,
+  resultPermissionFindings,
+  permissionFindings,
+} from './permissions.ts';
 import { serverFacts, serverFindings } from './server.ts';
 import { settingsFindings } from './settings.ts';
 import { unackedFacts, unackedFindings } from './unacked.ts';
@@ -59,12 +66,14 @@ export async function examineSetup(app: Celeriac, replyTimeoutSeconds: number, r
   const { target, visibilityTimeoutSeconds } = settings;
   const tasks = [...app.registry].filter(({ name }) => !name.startsWith('celery.'));
   let brokerRunId: string | null = null;
+  const beatFindings: Finding[] = [];
   const brokerFindings = await withServer(target, async (redis) => {
     const facts = await serverFacts(redis, 'tasks');
     brokerRunId = facts.info.runId;
     const serverIssues = serverFindings(facts);
     if (facts.info.role === 'replica') return serverIssues;
     reached?.servers.push(await readBroker(redis, settings.keys));
+    if (await mayUseRedBeat(app)) beatFindings.push(...(await redbeatFindings(app)));
     return [...serverIssues, ...(await writableBrokerFindings(app, settings, redis, replyTimeoutSeconds, reached))];
   });
   const results = resultTarget(config);
@@ -89,7 +98,7 @@ export async function examineSetup(app: Celeriac, replyTimeoutSeconds: number, r
   const reported = new Set(brokerFindings.map(({ text }) => text));
   return [
     ...brokerFindings,
-    ...backendFindings.filter(({ text }) => !reported.has(text)),
+    ...[...backendFindings, ...beatFindings].filter(({ text }) => !reported.has(text)),
     ...settingsFindings({ config, warnings: await settingsWarnings(app), tasks, visibilityTimeoutSeconds }),
     ...machineFindings(machineFacts(config)),
   ];
@@ -138,6 +147,11 @@ async function writableBrokerFindings(
     if (error instanceof RedisReplyError) return [...lacks, loses(`${redis.displayUrl}: ${explainError(error, keys)}`)];
     throw error;
   }
+}
+
+function redbeatFindings(app: Celeriac): Promise<Finding[]> {
+  const { target, keys } = redbeatSettings(app.config);
+  return withServer(target, (redis) => redbeatPermissionFindings(app, redis, keys.at(redis)));
 }
 
 /**

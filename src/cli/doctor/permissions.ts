@@ -3,14 +3,18 @@
  * the worker is processing tasks.
  */
 import { randomUUID } from 'node:crypto';
+import type { Celeriac } from '../../app/app.ts';
 import type { ResultKeys } from '../../backend/redis/keys.ts';
+import { hasOwnEntries, namesRedBeat, runsRedBeat } from '../../beat/manage.ts';
+import type { RedBeatKeys } from '../../beat/redbeat/keys.ts';
+import { readReports } from '../../beat/reports.ts';
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 import { explainError } from '../../broker/base/error-hints.ts';
 import { CHECK_PERMISSIONS } from '../../broker/leases/scripts.ts';
 import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
-import { loses, type Finding } from './finding.ts';
+import { loses, surprises, type Finding } from './finding.ts';
 
 /**
  * Checks the permissions on the broker's keys.
@@ -67,6 +71,33 @@ export async function resultPermissionFindings(redis: RedisPort, keys: ResultKey
       ),
     ),
   ];
+}
+
+/**
+ * Returns true if a beat of this app may use redbeat. `beat -S` can choose it without a setting, so this is also true for
+ * an app with periodic tasks, unless a beat with a schedule file has reported them.
+ */
+export async function mayUseRedBeat(app: Celeriac): Promise<boolean> {
+  if (namesRedBeat(app)) return true;
+  if (!hasOwnEntries(app)) return false;
+  const reports = await readReports(app).catch(() => []);
+  return !reports.some(({ appName, isRunning }) => appName === app.name && isRunning);
+}
+
+/** Checks that the Redis user may write redbeat's keys, which do not get the broker's key prefix. */
+export async function redbeatPermissionFindings(
+  app: Celeriac,
+  redis: RedisPort,
+  keys: RedBeatKeys,
+): Promise<Finding[]> {
+  // PERSIST stands in for a write. The schedule has no TTL, and the entry does not exist.
+  const written = [keys.schedule('standard'), keys.entry(randomUUID())];
+  const replies = await redis.pipeline(written.map((key) => ['PERSIST', key] as const));
+  if (!replies.some((reply) => reply instanceof RedisReplyError && reply.reply === 'NOPERM')) return [];
+  const problem = `sends nothing, because the Redis user lacks a permission. ${keys.permissionAdvice}`;
+  return runsRedBeat(app)
+    ? [loses(`${redis.displayUrl}: beat ${problem}`)]
+    : [surprises(`${redis.displayUrl}: if a beat uses the redbeat scheduler with this user, it ${problem}`)];
 }
 
 /** Checks that the Redis user may subscribe to the channel. A worker cannot start without this permission. */

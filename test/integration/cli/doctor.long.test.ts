@@ -126,6 +126,27 @@ test('doctor prints the ACL rule for a Redis user that may not store results', a
   expect(found).toMatch(/^loses: .*results cannot be stored: .*~celery-task-meta-\* &celery-task-meta-\*`$/mu);
 });
 
+test("doctor reports a Redis user that may not use redbeat's keys, if a beat may need them", async () => {
+  const server = await startServer(['--appendonly', 'yes']);
+  const admin = testPort(server.url);
+  await admin.command('ACL', 'SETUSER', 'shop', 'on', '>secret', '~shop:*', '&*', '+@all');
+  const options = { global_keyprefix: 'shop:' };
+  const about = async (settings: Settings): Promise<string[]> => {
+    const prefixed = { broker_transport_options: options, result_backend_transport_options: options, ...settings };
+    const found = await findings(appOf(server.url.replace('//', '//shop:secret@'), prefixed));
+    return found.split('\n').filter((line) => line.includes('redbeat'));
+  };
+  const periodic = { beat_schedule: { pay: { task: 'shop.pay', schedule: 60 } } };
+  const redbeat = { ...periodic, beat_scheduler: 'redbeat.RedBeatScheduler' };
+  expect(await Promise.all([about({}), about(periodic), about(redbeat)])).toEqual([
+    [],
+    [expect.stringMatching(/^surprises: .*if a beat uses the redbeat scheduler/u)],
+    [expect.stringMatching(/^loses: .*beat sends nothing.* redbeat::schedule .*ACL SETUSER <name> ~redbeat:\*`$/u)],
+  ]);
+  await admin.command('ACL', 'SETUSER', 'shop', '~redbeat:*');
+  expect((await about(redbeat)).filter((line) => line.includes('permission'))).toEqual([]);
+});
+
 test('doctor reports eviction, missing persistence and a read-only replica, and exits with 1 if Redis is down', async () => {
   const server = await startServer(['--maxmemory', '100mb', '--maxmemory-policy', 'allkeys-lru']);
   const replica = await startServer(['--replicaof', '127.0.0.1', String(server.port)]);

@@ -55,7 +55,7 @@ describe.each([
 test('the documented ACL rule for jobs is enough to create a job over HTTP and run it', async () => {
   const page = readFileSync(new URL('../../../docs/reference/redis-keys.md', import.meta.url), 'utf8');
   const forJobs = /Jobs need `([^`]+)`/.exec(page.replaceAll('\n', ' '))?.[1] ?? '';
-  const forHistory = /history needs `([^`]+)`/.exec(page.replaceAll('\n', ' '))?.[1]?.replace('/0.', '/2.') ?? '';
+  const forHistory = /history needs `([^`]+)`/.exec(page.replaceAll('\n', ' '))?.[1]?.replaceAll('/0.', '/2.') ?? '';
   const prefix = 'shop:';
   const rule = `${aclRule(new BrokerKeys({ globalKeyprefix: prefix }))} ${forJobs} ${forHistory}`.split(' ');
   await admin.command('ACL', 'SETUSER', 'jobs', 'reset', 'on', '>secret', ...rule);
