@@ -40,7 +40,7 @@ export function bugReportFacts(app: CoreApp): Facts {
     platform: { system: platform(), arch: arch(), release: release() },
     app: app.name,
     transport: brokerSettings(config, 'read').target.displayUrl,
-    results: config.resultBackend === null ? 'disabled' : maskUrl(config.resultBackend),
+    results: config.resultBackend === null ? 'disabled' : maskUrl(config.resultBackend, config.celeriacSecretNames),
     tasks: app.registry.names(),
     settings: censor(config),
     warnings: config.warnings,

@@ -1,7 +1,8 @@
 /** Validates the values of settings, and builds the error messages for invalid ones. */
 
 import { ConfigError } from '../errors.ts';
-import { isSecretName, maskSecrets } from '../util/values/masked-url.ts';
+import { maskSecrets } from '../util/values/masked-url.ts';
+import { isSecretName } from '../util/values/secret-names.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { snakeCase } from '../util/values/snake-case.ts';

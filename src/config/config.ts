@@ -10,7 +10,8 @@ import { inspect, isDeepStrictEqual } from 'node:util';
 import { ConfigError } from '../errors.ts';
 import { withCommand } from '../util/values/command-advice.ts';
 import { cutText } from '../util/values/cut-text.ts';
-import { isSecretName, maskSecrets } from '../util/values/masked-url.ts';
+import { maskSecrets } from '../util/values/masked-url.ts';
+import { isSecretName } from '../util/values/secret-names.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { checkSetting, isDefault, type Values } from './check.ts';
 import { readEnvironment, withTrimmedNames } from './environment.ts';
@@ -52,6 +53,8 @@ export interface ConfigSources {
  * Django's `TIME_ZONE`.
  */
 const BY_FALLBACK_NAME: ReadonlyMap<string, SettingName> = new Map([...BY_OLD_NAME, ['TIME_ZONE', 'timezone']]);
+
+const FALLBACK_ORIGIN = 'REDIS_URL, REDIS_HOST or their like';
 
 /** For each Config object, the settings that were set explicitly and the source of each. */
 const origins = new WeakMap<object, ReadonlyMap<SettingName, string>>();
@@ -106,7 +109,7 @@ export function resolveConfig(sources: ConfigSources = {}): Config {
           ? 'the app'
           : module.has(name)
             ? moduleName
-            : 'REDIS_URL, REDIS_HOST or their like';
+            : FALLBACK_ORIGIN;
   origins.set(config, new Map([...chosen.keys()].map((name) => [name, originOfChosen(name)])));
   return config;
 }
@@ -140,7 +143,7 @@ export function censor(config: Config, all = false): Record<string, unknown> {
   return Object.fromEntries(
     SETTING_NAMES.filter((name) => all || (shown?.has(name) ?? true)).map((name) => [
       name,
-      censored(values[camelCase(name)], name),
+      censored(values[camelCase(name)], name, config),
     ]),
   );
 }
@@ -148,6 +151,12 @@ export function censor(config: Config, all = false): Record<string, unknown> {
 /** Returns true if the setting was set by any source, rather than left at its default. */
 export function isGiven(config: Config, name: SettingName): boolean {
   return origins.get(config)?.has(name) ?? false;
+}
+
+/** Returns true if no source names a broker, so that REDIS_URL, REDIS_HOST or the default applies. */
+export function hasFallbackBroker(config: Config): boolean {
+  const isSplit = isGiven(config, 'broker_read_url') && isGiven(config, 'broker_write_url');
+  return !isSplit && origins.get(config)?.get('broker_url') === FALLBACK_ORIGIN;
 }
 
 /** Formats a setting's name and source for error messages, such as `broker_url (CELERY_BROKER_URL)`. */
@@ -234,10 +243,10 @@ function versionMismatchWarnings(
 }
 
 /** Masks secrets in a value. As in Celery's output, a secret Celery setting shows asterisks even if it is null. */
-function censored(value: unknown, name: string): unknown {
+function censored(value: unknown, name: string, { celeriacSecretNames }: Config): unknown {
   return value === null && (isSecretName(name) || name.startsWith('database_')) && !name.startsWith('celeriac_')
     ? '********'
-    : maskSecrets(value, name);
+    : maskSecrets(value, name, celeriacSecretNames);
 }
 
 /**

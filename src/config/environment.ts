@@ -3,7 +3,7 @@
  * that suggests the closest valid name.
  */
 
-import { isSecretName } from '../util/values/masked-url.ts';
+import { isSecretName } from '../util/values/secret-names.ts';
 import { checkSetting, isDefault, type Values } from './check.ts';
 import { BY_OLD_NAME } from './old-names.ts';
 import { isServiceLink } from './service-links.ts';

@@ -5,10 +5,11 @@ import type { Command } from 'commander';
 import { configureFrom, type AppSource } from '../../client/app-source.ts';
 import { openApp, type SourcedApp } from '../../app/open-app.ts';
 import type { Celeriac } from '../../app/app.ts';
-import type { Settings } from '../../config/config.ts';
+import { hasFallbackBroker, type Settings } from '../../config/config.ts';
 import { DEFAULT_BROKER } from '../../config/fallbacks.ts';
 import { findApp } from '../../tasks/loader.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
+import { maskUrl } from '../../util/values/masked-url.ts';
 import { CommandError, EX_USAGE } from './exit-codes.ts';
 import { warn } from './printing.ts';
 
@@ -78,7 +79,23 @@ export async function loadCommandApp(
   // localhost. The project's app may configure another broker, so search the working directory for it and prefer it.
   const isBrokerSpecified =
     spec !== undefined || options.broker !== undefined || opened.app.config.brokerUrl !== DEFAULT_BROKER;
-  return (isBrokerSpecified ? undefined : await openProject(source)) ?? opened;
+  if (!isBrokerSpecified) return (await openProject(source)) ?? opened;
+  if (spec === undefined && hasFallbackBroker(opened.app.config)) await warnOfUnusedApp(opened);
+  return opened;
+}
+
+/**
+ * Warns that the command uses REDIS_URL or REDIS_HOST, whereas a worker in this directory would prefer the broker of its
+ * app. The app is not loaded, because scripts may rely on a command that runs without it.
+ */
+async function warnOfUnusedApp({ app, source }: CommandApp): Promise<void> {
+  // An invalid package.json is no reason to fail here.
+  const spec = await findApp(source.cwd).catch(() => undefined);
+  if (spec === undefined) return;
+  const variable = process.env['REDIS_URL'] ? 'REDIS_URL' : 'REDIS_HOST and its like';
+  warn(
+    `warning: using the broker ${maskUrl(String(app.config.brokerUrl))} from ${variable}. To use the settings of your app, as its worker does, add -A ${spec}`,
+  );
 }
 
 /**

@@ -8,7 +8,7 @@ import { cutText } from '../../util/values/cut-text.ts';
 import { originOf } from './error-origin.ts';
 import { maskedText } from './masking.ts';
 import type { Change, HistoryState, TaskFacts } from './record.ts';
-import type { SecretNames } from './secret-names.ts';
+import type { SecretNames } from '../../util/values/secret-names.ts';
 
 const STATES: ReadonlyMap<string, HistoryState> = new Map([
   ['task-sent', 'PENDING'],

@@ -4,7 +4,7 @@
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { Change, TaskFacts, TaskRecord } from './record.ts';
-import type { SecretNames } from './secret-names.ts';
+import type { SecretNames } from '../../util/values/secret-names.ts';
 
 /** A period during which no events were recorded. Both times are in Unix milliseconds. */
 export interface Gap {

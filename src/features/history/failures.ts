@@ -9,7 +9,7 @@ import { parseFailureFacts, type FailureFacts } from './failure-facts.ts';
 import type { HistoryKeys } from './keys.ts';
 import { maskFacts } from './masking.ts';
 import { KEEP_FAILURE, type Bounds } from './scripts.ts';
-import type { SecretNames } from './secret-names.ts';
+import type { SecretNames } from '../../util/values/secret-names.ts';
 
 export type { FailureFacts };
 

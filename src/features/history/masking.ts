@@ -3,7 +3,7 @@
  */
 import { cutText } from '../../util/values/cut-text.ts';
 import type { TaskFacts } from './record.ts';
-import { isSecretKey, isSecretLabel, type SecretNames } from './secret-names.ts';
+import { isSecretName, isSecretLabel, type SecretNames } from '../../util/values/secret-names.ts';
 import {
   closingQuotes,
   endOfBare,
@@ -49,7 +49,7 @@ const NOTATIONS: readonly Notation[] = [
       /(?<=[{,]\s{0,40})([\w.-]{1,100})(?<!Error|Exception|Warning): /u,
     ),
     signs: [':', '='],
-    isSecret: isSecretKey,
+    isSecret: isSecretName,
     endOf: endOfLiteral,
     mask: `'${STARS}'`,
   },
@@ -85,7 +85,7 @@ const NOTATIONS: readonly Notation[] = [
       /(?<![\w.-])([\w.-]{1,100}SUBSCRIPTS)(?:=|[\t ]{1,40}=(?![=>])[\t ]{0,40}(?![\t ]))(?!b?\\{0,2}['"`]|[\w.]{0,100}[([{])/u,
     ),
     signs: ['='],
-    isSecret: isSecretKey,
+    isSecret: isSecretName,
     endOf: endOfBare,
     mask: STARS,
   },
@@ -93,7 +93,7 @@ const NOTATIONS: readonly Notation[] = [
     // A parameter of a URL that is itself a parameter: `?next=%2Fa%3Ftoken%3Dabc`.
     pattern: anyOf(/(?<=^|[^\w.%-]|%(?:25|(?!25))[\dA-Fa-f]{2})([\w.-]{1,100}SUBSCRIPTS)%(?:25)?3[Dd]/u),
     signs: ['%'],
-    isSecret: isSecretKey,
+    isSecret: isSecretName,
     endOf: endOfEncoded,
     mask: STARS,
   },

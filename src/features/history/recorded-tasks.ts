@@ -8,7 +8,7 @@ import type { Chunk, Gap } from './chunk.ts';
 import type { HistoryKeys } from './keys.ts';
 import { maskFacts } from './masking.ts';
 import { applyChange, type TaskRecord } from './record.ts';
-import type { SecretNames } from './secret-names.ts';
+import type { SecretNames } from '../../util/values/secret-names.ts';
 
 /** Tasks by id, ordered by the latest stream entry that mentions each task. */
 type Tasks = Map<string, { readonly record: TaskRecord; readonly entryMs: number }>;

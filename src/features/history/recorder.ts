@@ -20,7 +20,7 @@ import { Flags } from './flags.ts';
 import type { Change, TaskRecord } from './record.ts';
 import type { RecordedTasks } from './recorded-tasks.ts';
 import { BEGIN_RECORDING, RECORD, type Appending, type Bounds, type Recording } from './scripts.ts';
-import type { SecretNames } from './secret-names.ts';
+import type { SecretNames } from '../../util/values/secret-names.ts';
 import { Collector } from './statistics/collector.ts';
 import { Tracker } from './tracker.ts';
 

@@ -8,7 +8,7 @@
 import type { Request } from 'express';
 import { z } from 'zod';
 import { maskedText, STARS } from '../../features/history/masking.ts';
-import { isSecretKey, isSecretLabel, type SecretNames } from '../../features/history/secret-names.ts';
+import { isSecretName, isSecretLabel, type SecretNames } from '../../util/values/secret-names.ts';
 import { JobDocument, MetricsText } from './documents.ts';
 import { seesSecretsOf, type Principal } from './principal.ts';
 import { jsonReplacer } from './schemas.ts';
@@ -70,7 +70,7 @@ function masked(value: unknown, declared: Schema, audience: Audience, isIdentifi
       if (field !== undefined) return [name, inner(item, field, IDENTIFIER_FIELD.test(name))];
       // The second form is { name: 'Cookie', value: '...' }.
       const isSecret =
-        isSecretKey(name, secretNames) || (/^value$/iu.test(name) && Object.values(fields).some(isLabel));
+        isSecretName(name, secretNames) || (/^value$/iu.test(name) && Object.values(fields).some(isLabel));
       return [inner(name), isSecret && item != null ? STARS : inner(item, undefined, isIdentifier)];
     }),
   );

@@ -1,7 +1,7 @@
 /** Masks the positional arguments whose parameters have secret names. Only the app's own tasks have known parameters. */
 import type { Config } from '../../config/config.ts';
 import { maskedPositions } from '../../features/history/masking.ts';
-import { isSecretKey } from '../../features/history/secret-names.ts';
+import { isSecretName } from '../../util/values/secret-names.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 
 /** Returns the `repr` of a task's positional arguments as it may be shown. */
@@ -11,7 +11,7 @@ export function argumentMaskOf(config: Config, tasks: Iterable<TaskDefinition>):
   const secretsByTask = new Map<string | null | undefined, (index: number) => boolean>();
   for (const { name, parameters } of tasks) {
     const positional = parameters.filter(({ kind }) => kind !== 'keywords');
-    const secrets = positional.map((parameter) => isSecretKey(parameter.name, config.celeriacSecretNames));
+    const secrets = positional.map((parameter) => isSecretName(parameter.name, config.celeriacSecretNames));
     if (!secrets.includes(true)) continue;
     const restAt = positional.findIndex(({ kind }) => kind === 'rest' || kind === 'varargs');
     secretsByTask.set(name, (index) => secrets[restAt === -1 ? index : Math.min(index, restAt)] === true);

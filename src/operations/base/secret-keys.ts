@@ -2,7 +2,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import type { Config } from '../../config/config.ts';
 import { STARS } from '../../features/history/masking.ts';
-import { isSecretKey } from '../../features/history/secret-names.ts';
+import { isSecretName } from '../../util/values/secret-names.ts';
 import type { KeyMask } from '../../features/admission/limits/limit-config.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -21,7 +21,7 @@ export function keyMaskOf(config: Config, tasks: Iterable<TaskDefinition>): KeyM
   const secret = new Set<string>();
   const add = (name: string, by: unknown): void => {
     const parts = [by].flat().flatMap((path) => (typeof path === 'string' ? path.split(/[.:]/u) : []));
-    if (parts.some((part) => isSecretKey(part, config.celeriacSecretNames))) secret.add(name);
+    if (parts.some((part) => isSecretName(part, config.celeriacSecretNames))) secret.add(name);
   };
   for (const { name, options } of tasks) {
     add(options.limits?.name ?? name, options.limits?.by);

@@ -73,7 +73,7 @@ function brokerInfo({ config }: CoreApp, { target }: BrokerSettings): Record<str
     ssl: tls !== null,
     transport: 'redis',
     connect_timeout: config.brokerConnectionTimeout,
-    transport_options: toPlainData(maskSecrets(config.brokerTransportOptions)),
+    transport_options: toPlainData(maskSecrets(config.brokerTransportOptions, '', config.celeriacSecretNames)),
     login_method: null,
     uri_prefix: null,
     heartbeat: config.brokerHeartbeat,

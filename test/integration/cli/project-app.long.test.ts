@@ -61,3 +61,25 @@ test("a command does not load the project's app if -b gives the broker", async (
   expect(stdout).toContain('Routing Key');
   expect(stderr).toBe('');
 });
+
+test('a command that prefers REDIS_URL to the app in its folder says so on stderr', async () => {
+  const url = server.freshDb();
+  const project = tempFolder();
+  const stderrOf = async (more: NodeJS.ProcessEnv): Promise<string> => {
+    const options = { cwd: project, env: { ...env, REDIS_URL: url, ...more } };
+    const { stdout, stderr } = await promisify(execFile)(
+      process.execPath,
+      [join(dist, 'cli', 'main.js'), 'report'],
+      options,
+    );
+    expect(stdout).toContain(`transport:${url}`);
+    return stderr;
+  };
+  expect(await stderrOf({})).toBe('');
+  writeFileSync(join(project, 'tasks.mjs'), 'throw new Error("must not be loaded");');
+  expect(await stderrOf({})).toBe(
+    `warning: using the broker ${url} from REDIS_URL. To use the settings of your app, as its worker does, add -A ./tasks.mjs\n`,
+  );
+  // This variable overrides the app's broker in the worker too.
+  expect(await stderrOf({ CELERY_BROKER_URL: url })).toBe('');
+});

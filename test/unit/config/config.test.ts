@@ -642,6 +642,24 @@ describe('censored settings', () => {
     });
   });
 
+  test('mask the same names as the history, with those of celeriac_secret_names', () => {
+    const kwargs = {
+      pwd: 'a',
+      jwt: 'b',
+      auth: ['ann', 'c'],
+      customerIban: 'd',
+      url: 'https://h/?iban=e',
+      author: 'ann',
+    };
+    const explicit = { celeriacSecretNames: ['iban'], beatSchedule: { entry: { task: 'sync', schedule: 60, kwargs } } };
+    const stars = '********';
+    expect(censor(resolveConfig({ explicit }))['beat_schedule']).toMatchObject({
+      entry: {
+        kwargs: { pwd: stars, jwt: stars, auth: stars, customerIban: stars, url: 'https://h/?iban=**', author: 'ann' },
+      },
+    });
+  });
+
   test('mask a password from REDIS_PASSWORD', () => {
     expect(
       JSON.stringify(censor(resolveConfig({ env: { REDIS_HOST: 'h', REDIS_PASSWORD: 'hunter2' } }), true)),

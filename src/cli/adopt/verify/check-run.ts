@@ -79,7 +79,12 @@ export class CheckRun implements Checker {
     } catch (error) {
       const problem = timeout.aborted ? this.#timeoutText() : errorMessage(error);
       // Python's errors may span several lines, and quote a URL with its password.
-      return problem.trim().split(/\s+/u).map(maskUrl).join(' ').replace(/\.$/u, '');
+      return problem
+        .trim()
+        .split(/\s+/u)
+        .map((word) => maskUrl(word))
+        .join(' ')
+        .replace(/\.$/u, '');
     }
   }
 

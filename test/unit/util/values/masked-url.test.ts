@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
-import { isSecretName, maskSecrets, maskUrl } from '../../../../src/util/values/masked-url.ts';
+import { maskSecrets, maskUrl } from '../../../../src/util/values/masked-url.ts';
+import { isSecretName } from '../../../../src/util/values/secret-names.ts';
 
 test.each([
   ['redis://:pw@h/0', 'redis://:**@h/0'],
@@ -17,6 +18,8 @@ test.each([
   ['postgres://h/db?user=ann@h&password=x', 'postgres://**@h&password=**'],
   ['mysql://u@h/db?passwd=x', 'mysql://u@h/db?passwd=**'],
   ['https://h/?api_key=x&page=2', 'https://h/?api_key=**&page=2'],
+  ['https://h/?pwd=x&jwt=y&author=ann', 'https://h/?pwd=**&jwt=**&author=ann'],
+  ['rediss://h/?ssl_keyfile=k.pem&keyfile_password=x', 'rediss://h/?ssl_keyfile=k.pem&keyfile_password=**'],
   ['no url: at all@', 'no url: at all@'],
 ])('maskUrl turns %s into %s', (url, masked) => expect(maskUrl(url)).toBe(masked));
 
@@ -30,6 +33,9 @@ test.each([
   'AUTH_TOKEN',
   'credential_provider',
   'stripe.api',
+  'pwd',
+  'sessionId',
+  'keyfile_password',
 ])('a value named %s is treated as a secret', (name) => {
   expect(isSecretName(name)).toBe(true);
 });
@@ -42,6 +48,8 @@ test.each([
   'socket_keepalive',
   'broker_url',
   'rapid_refresh',
+  'celeriac_manager_jwt_issuer',
+  'celeriac_manager_jwt_role_claim',
 ])('a value named %s is not treated as a secret', (name) => {
   expect(isSecretName(name)).toBe(false);
 });

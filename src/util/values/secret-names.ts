@@ -1,8 +1,10 @@
-/** Decides which names of arguments, fields and HTTP headers belong to secrets. */
-import { isSecretName } from '../../util/values/masked-url.ts';
+/** Decides which names of settings, arguments, fields, URL parameters and HTTP headers belong to secrets. */
 
 /** The value of the setting `celeriac_secret_names`. */
 export type SecretNames = readonly string[];
+
+/** Matches the names of settings that Celery hides (app/utils.py HIDDEN_SETTINGS), also as parts of words. */
+const PARTS = /(?:^|[._-])api|token|key|secret|pass|signature|credential/iu;
 
 /** Matched as whole words, because they are also parts of ordinary words, such as `author`. */
 const WORDS =
@@ -10,6 +12,10 @@ const WORDS =
   'credit_?card|card_?number';
 /** The last words of the names that `isSecretName` accepts, if the value is the secret itself. */
 const NOUNS = '[a-z]*(?:token|secret|password)|(?:api)?key|pass(?:wd|phrase)?|signature|credentials?';
+
+/** Parts of names whose values are not secret, such as Redis key names, routing keys and paths of key files. */
+const HARMLESS =
+  /key_?prefix|routing_?key|unacked_(?:index_|mutex_)?key|keyfile|keepalive|pass(?:es|ed|ing)|jwt_(?=issuer|audience|[a-z]+_claim)/giu;
 
 const HAS_WORD = new RegExp(`_(?:${WORDS})_|^_pin_(?:code_)?$`, 'u');
 const ENDS_IN_WORD = new RegExp(`_(?:${WORDS}|${NOUNS})_$`, 'u');
@@ -25,11 +31,12 @@ function isListed(words: string, secretNames: SecretNames): boolean {
   return secretNames.some((name) => words.includes(wordsOf(name)));
 }
 
-/** Returns true if the value of a key or keyword argument with this name is to be masked. */
-export function isSecretKey(name: string, secretNames: SecretNames): boolean {
-  if (isSecretName(name)) return true;
-  const words = wordsOf(name);
-  return HAS_WORD.test(words) || isListed(words, secretNames);
+/** Returns true if the value of a setting, key or keyword argument with this name is to be masked. */
+export function isSecretName(name: string, secretNames: SecretNames = []): boolean {
+  const rest = name.replace(HARMLESS, '_');
+  return (
+    PARTS.test(rest) || HAS_WORD.test(wordsOf(rest)) || (secretNames.length > 0 && isListed(wordsOf(name), secretNames))
+  );
 }
 
 /**
@@ -38,5 +45,5 @@ export function isSecretKey(name: string, secretNames: SecretNames): boolean {
  */
 export function isSecretLabel(name: string, secretNames: SecretNames): boolean {
   const words = wordsOf(name);
-  return (ENDS_IN_WORD.test(words) && isSecretKey(name, secretNames)) || isListed(words, secretNames);
+  return (ENDS_IN_WORD.test(words) && isSecretName(name, secretNames)) || isListed(words, secretNames);
 }
