@@ -2,7 +2,16 @@
 import { beforeAll, expect, test } from '@jest/globals';
 import { build } from 'esbuild';
 import { execFile } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { tempFolder } from '../support/fixture.ts';
@@ -200,9 +209,19 @@ test('every file that package.json lists in exports and bin exists', () => {
     expect([file, existsSync(join(root, file))]).toEqual([file, true]);
 });
 
+test('the command of a clone that is not built says how to build it', async () => {
+  const clone = join(realpathSync(tempFolder()), 'my clone');
+  for (const path of ['package.json', 'bin', 'scripts/build'])
+    cpSync(join(root, path), join(clone, path), { recursive: true });
+  await expect(run(join(clone, 'bin', 'celeriac.js'), ['init'])).rejects.toMatchObject({
+    code: 1,
+    stderr: `Error: celeriac is not built. Build it with: npm --prefix '${clone}' run build\n`,
+  });
+});
+
 test('the CLI prints its version, and exits with 2 for invalid commands and flags', async () => {
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string };
-  const main = join(root, 'dist', 'cli', 'main.js');
+  const main = join(root, 'bin', 'celeriac.js');
   expect((await run(process.execPath, [main, '--version'])).stdout.trim()).toBe(version);
   for (const wrong of [
     ['--no-such-flag'],
@@ -223,6 +242,7 @@ test('npm pack includes the built code and the docs, but no sources or tests', a
   const paths = files.map(({ path }) => path);
   expect(paths).toEqual(
     expect.arrayContaining([
+      'bin/celeriac.js',
       'LICENSE',
       'README.md',
       'CHANGELOG.md',
