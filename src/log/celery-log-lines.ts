@@ -57,7 +57,7 @@ export const logLines = {
 
   /** Logged at error level, for a task that is not registered. */
   unknownTask: (name: string, body: MessageBody, headers: string | null = null) =>
-    `Received unregistered task of type '${printable(name)}'.\n${DEAD_LETTER_HINT}\n\nIs the module that defines it loaded (-A, include)?\n\nbody: ${formatBody(body)}${
+    `Received unregistered task of type '${printable(name)}'.\n${DEAD_LETTER_HINT}\n\nIs the module that defines it loaded? Unless it is the app's own module (-A), list it in the setting imports.\n\nbody: ${formatBody(body)}${
       headers === null ? '' : `\nheaders: ${headers}`
     }`,
   /** Logged at error level. */

@@ -287,8 +287,16 @@ async function importFile(file: string): Promise<Record<string, unknown>> {
 
 function describeLoadError(file: string, cause: unknown): string {
   if (isTypeScript(file) && property(cause, 'code') === 'ERR_UNKNOWN_FILE_EXTENSION') return TYPESCRIPT_ADVICE;
-  return cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause);
+  if (!(cause instanceof Error)) return String(cause);
+  return `${cause.name}: ${cause.message}${APP_NOT_READY.test(cause.message) ? `. ${CIRCLE_ADVICE}` : ''}`;
 }
+
+/** What an ES module and a CommonJS module throw if they use an app whose module is still loading. */
+const APP_NOT_READY =
+  /^Cannot access '.*' before initialization$|^Cannot read properties of undefined \(reading '(?:task|batch)'\)$|\.(?:task|batch) is not a function$/u;
+
+export const CIRCLE_ADVICE =
+  "If the app's module imports a task module that imports the app, remove that import and list the task module in the setting imports";
 
 /**
  * Returns a module's exports as one flat record. CommonJS is imported as `{ default: module.exports }` plus the names

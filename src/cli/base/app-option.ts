@@ -7,7 +7,7 @@ import { openApp, type SourcedApp } from '../../app/open-app.ts';
 import type { Celeriac } from '../../app/app.ts';
 import { hasFallbackBroker, type Settings } from '../../config/config.ts';
 import { DEFAULT_BROKER } from '../../config/fallbacks.ts';
-import { findApp } from '../../tasks/loader.ts';
+import { CIRCLE_ADVICE, findApp } from '../../tasks/loader.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { maskUrl } from '../../util/values/masked-url.ts';
 import { CommandError, EX_USAGE } from './exit-codes.ts';
@@ -121,14 +121,22 @@ async function open(source: AppSource): Promise<CommandApp> {
 }
 
 async function opened(source: AppSource): Promise<SourcedApp> {
+  // A circle of imports with a top-level await never finishes. Node.js would then exit without saying why.
+  let onIdle: () => void = () => undefined;
+  const stuck = new Promise<never>((_resolve, reject) => {
+    onIdle = () => reject(new Error(`a top-level await in ${source.spec} or its imports never ends. ${CIRCLE_ADVICE}`));
+  });
+  process.once('beforeExit', onIdle);
   try {
-    return await openApp(source);
+    return await Promise.race([openApp(source), stuck]);
   } catch (cause) {
     const reason = errorMessage(cause);
     const python = reason.includes('there is no such module') ? findPythonModule(source) : undefined;
     const hint =
       python && `-A ${source.spec}: ${python} is Python, which celeriac does not run; name a module in JavaScript`;
     throw new CommandError(EX_USAGE, `Error: ${hint ?? reason}`, { cause });
+  } finally {
+    process.off('beforeExit', onIdle);
   }
 }
 

@@ -21,7 +21,7 @@ const DEFAULT_PORT = 8000;
 export function devCommand(): Command {
   return new Command('dev')
     .description('For development: run a worker with events and the console, and restart them when the app changes.')
-    .argument('[worker-options...]', 'options and settings of `worker`')
+    .argument('[worker-options...]', 'options and settings of `worker`, such as -B to send periodic tasks')
     .allowUnknownOption()
     .option('--port <n>', `port of the console on ${HOST} (default: ${DEFAULT_PORT}, or any free port)`, port)
     .addHelpText('after', '\nExamples:\n  $ celeriac dev\n  $ celeriac -A ./tasks.mjs dev --port 8100 -Q mails\n')

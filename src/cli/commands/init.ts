@@ -14,6 +14,7 @@ import {
   COMPOSE_FILES,
   serializeManifest,
   projectFiles,
+  testCommand,
   testScript,
   withScripts,
   type Manifest,
@@ -167,9 +168,9 @@ function nextSteps(
     ...(projectDir === process.cwd() ? [] : [`cd ${folder}`]),
     ...(missing.length === 0 ? [] : [`${add} ${missing.join(' ')}`]),
     // The project may have had its own scripts of these names.
-    scripts['test']?.includes('tasks.test.') === true
+    scripts['test'] === testScript(isTypeScript) || scripts['test']?.includes('tasks.test.') === true
       ? `${tool} ${tool === 'bun' ? 'run ' : ''}test`
-      : testScript(isTypeScript),
+      : testCommand(isTypeScript),
     'docker compose up -d redis     # or any Redis at the address in settings.yaml',
     scripts['dev']?.includes('celeriac') === true ? `${tool} run dev` : `${run} celeriac dev`,
     `${run} celeriac call tasks.add -a '[2, 2]' --wait`,

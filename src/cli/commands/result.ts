@@ -99,6 +99,9 @@ export async function printResult(
   } catch (error) {
     if (!(error instanceof TaskError)) throw error;
     if (json) printJson(storedJson(await result.meta()));
-    throw new CommandError(EX_FAILURE, error.traceback ?? `${error.excType}: ${error.message}`, { cause: error });
+    const text = error.traceback ?? `${error.excType}: ${error.message}`;
+    const hint =
+      "\nThe worker does not have this task. If another module than the app's defines it, list that one in the setting imports.";
+    throw new CommandError(EX_FAILURE, error.excType === 'NotRegistered' ? text + hint : text, { cause: error });
   }
 }

@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { brokerSettings } from '../../broker/base/settings.ts';
+import type { CoreApp } from '../../client/app.ts';
 import type { Config } from '../../config/config.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { COMPOSE_FILES } from '../base/new-project.ts';
@@ -26,12 +27,21 @@ export function stopWithParent(): void {
   const stop = (): boolean => process.kill(process.pid, 'SIGTERM');
   if (process.connected) process.on('disconnect', stop);
   else stop();
+  // The listener would keep the process alive, which hides an import that never finishes.
+  process.channel?.unref();
 }
 
 export function reportReady(): void {
   // `process.send` fails if the `--reload` parent has just died. Pass an empty callback to discard that error, which
   // Node.js would otherwise emit as an unhandled `error` event.
   if (isReloaded) process.send?.(READY, undefined, undefined, () => undefined);
+}
+
+/** Says that a worker without `-B` does not send the app's periodic tasks. In development, a beat rarely runs beside it. */
+export async function warnOfPeriodicTasks(app: CoreApp): Promise<void> {
+  if (!isReloaded) return;
+  const { hasOwnEntries } = await import('../../beat/manage.ts');
+  if (hasOwnEntries(app)) warn("This worker does not send the app's periodic tasks. To send them, add -B.");
 }
 
 /**

@@ -34,7 +34,7 @@ import { openProcessLog } from '../process/process-log.ts';
 import { saveOriginals, redirectToLog, type Originals } from '../../log/redirect.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import { runReloading } from '../process/reload.ts';
-import { reportReady, waitForLocalRedis } from '../process/reload-child.ts';
+import { reportReady, waitForLocalRedis, warnOfPeriodicTasks } from '../process/reload-child.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 import { stopOnSignals } from '../process/shutdown.ts';
 import { runAppHandlers } from '../process/signalled.ts';
@@ -191,6 +191,7 @@ async function serve({ app, source, flags, pool, nodename, logger, originals }: 
     originals.stdout(`${banner({ app, nodename, pool, concurrency, autoscale, queues, tasks })}\n`);
   }
   warnOfUnusedSettings(app, pool, logger);
+  if (beat === null) await warnOfPeriodicTasks(app);
   const advice = pid1Warning();
   if (advice !== undefined) logger.warn(advice);
   if (redirect !== null) undoRedirect = redirectToLog(logger, redirect, currentLogFields);

@@ -50,7 +50,7 @@ export function advice(facts: Facts): string | null {
   if (deadLetter !== null) return `Remove the cause, then: celeriac dead-letter requeue ${deadLetter.id}`;
   if (resumedAs !== null) return whyAdvice(resumedAs);
   if (place === 'ended' && taskState === FAILURE && facts.exception?.startsWith('NotRegistered(') === true)
-    return 'Deploy the task that the error names to all workers of its queue. Then send the call again as a new task';
+    return 'Deploy the task that the error names to all workers of its queue, and list its module in the setting imports. Then send the call again as a new task';
   // A rerun of a kept message leaves no flag, so the result may also have been ignored, or have expired.
   if (place === 'ended' && taskState === FAILURE && state === PENDING)
     return `See the error: celeriac tasks show ${taskId}. If a rerun was interrupted, repeat it: celeriac tasks rerun ${taskId}`;

@@ -5,7 +5,7 @@ import { appendFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { tempFolder, useRedis } from '../../support/fixture.ts';
-import { launch, type RunningWorker } from '../../support/processes.ts';
+import { launch, SHORT_GRACE, type RunningWorker } from '../../support/processes.ts';
 import { freePort, startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
@@ -84,6 +84,37 @@ test.each([
   const dev = await start([...options, 'dev', '--port', '0', '--without-mingle'], /Console: /u);
   expect(dev.output().includes('celeriac --env-file .env dev')).toBe(isMentioned);
   await dev.stop();
+});
+
+test('dev sends periodic tasks with -B and otherwise says that it does not, and an unknown task gets a hint', async () => {
+  await celeriac('init', '--js');
+  appendFileSync(join(folder, 'tasks.mjs'), 'app.addPeriodicTask(0.2, add.s(1, 2));');
+  const args = ['dev', '--port', '0', '--without-mingle'];
+  env = { ...env, ...SHORT_GRACE };
+  const plain = await start(args, /Console: /u);
+  expect(plain.output()).toContain("does not send the app's periodic tasks. To send them, add -B.");
+  await expect(celeriac('call', 'mails.send', '--wait')).rejects.toThrow('in the setting imports');
+  await until('the log has the hint too', () => plain.output().includes('in the setting imports'));
+  await plain.stop();
+  const sending = await start([...args, '-B'], /tasks\.add.* succeeded[^]*tasks\.add.* succeeded/u);
+  // The schedule file changes with each run, which must cause no restart.
+  expect(sending.output()).not.toMatch(/add -B|reload:/u);
+  expect(await sending.stop()).toBe(0);
+});
+
+test.each([
+  ['ts', []],
+  ['mjs', ['--js']],
+])('npm test in a new project finds further *.test.%s files, and fails if one does', async (end, flags) => {
+  await celeriac('init', ...flags);
+  const failing = "import { test } from 'node:test'; test('fails', () => { throw new Error('no'); });";
+  for (const name of ['more tests', 'node_modules/other']) {
+    mkdirSync(join(folder, name));
+    write(`${name}/mails.test.${end}`, failing);
+  }
+  await expect(promisify(execFile)('npm', ['test'], { cwd: folder, env })).rejects.toMatchObject({
+    stdout: expect.stringMatching(/pass 2\n.* fail 1\n/u),
+  });
 });
 
 test('--reload restarts the worker when a loaded file changes, and ignores files that tasks write', async () => {

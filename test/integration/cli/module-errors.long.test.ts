@@ -1,7 +1,7 @@
 /** An error in a user's module is shown with its file, line and stack, as Node.js shows it. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { tempFolder } from '../../support/fixture.ts';
 
@@ -38,6 +38,31 @@ test.each([
   expect(stderr).toContain(`cannot load ${join(folder, name)}`);
   expect(stderr).not.toMatch(/dist\/tasks\/loader\.js:\d+.*\n.*thrown/);
   expect(exitCode).toBe(2);
+});
+
+const APP = "new Celeriac('shop')";
+const ESM = ["import { Celeriac } from 'celeriac';", `export const app = ${APP};`] as const;
+test.each([
+  ['mjs', `${ESM[0]} import './mails.mjs'; ${ESM[1]}`, "import { app } from './app.mjs';"],
+  ['ts', `${ESM[0]} import './mails.js'; ${ESM[1]}`, "import { app } from './app.js';"],
+  [
+    'cjs',
+    `const { Celeriac } = require('celeriac'); require('./mails.cjs'); exports.app = ${APP};`,
+    "const { app } = require('./app.cjs');",
+  ],
+  ['mts', `${ESM.join(' ')} await import('./mails.mjs');`, "import { app } from './app.mjs';"],
+])('a task module in *.%s that imports the app in a circle gets a hint that names imports', async (end, app, mails) => {
+  const project = tempFolder();
+  const root = join(command, '..', '..', '..');
+  mkdirSync(join(project, 'node_modules'));
+  symlinkSync(root, join(project, 'node_modules', 'celeriac'));
+  symlinkSync(join(root, 'node_modules', 'tsx'), join(project, 'node_modules', 'tsx'));
+  writeFileSync(join(project, `app.${end}`), app);
+  writeFileSync(join(project, `mails.${end}`), `${mails} app.task('mail', () => 1);`);
+  expect(await report('--workdir', project, '-A', `./app.${end}`)).toEqual({
+    code: 2,
+    stderr: expect.stringContaining('list the task module in the setting imports'),
+  });
 });
 
 test('without -A, the app is taken from package.json, and a missing app or invalid JSON is reported', async () => {
