@@ -1,4 +1,5 @@
 /* Splits the suite into parts of about equal duration, using the test durations in the baseline. */
+import { distribute } from '../test/durations.mjs';
 
 /** @typedef {import('./suite.mjs').Result} Result */
 
@@ -9,19 +10,14 @@ const LONG = 20;
 const BETWEEN = 1;
 
 /**
- * Assigns the longest tests first, each to the part with the least work so far.
  * @param {readonly Result[]} baseline
  * @param {number} count
  * @returns {string[][]} each part's test names, in the suite's order
  */
 export function cut(baseline, count) {
-  const parts = Array.from({ length: count }, () => ({ load: 0, tests: new Set() }));
-  for (const { test, seconds } of baseline.toSorted((a, b) => b.seconds - a.seconds)) {
-    const part = parts.reduce((least, other) => (other.load < least.load ? other : least));
-    part.tests.add(test);
-    part.load += seconds + BETWEEN;
-  }
-  return parts.map(({ tests }) => baseline.map(({ test }) => test).filter((test) => tests.has(test)));
+  return distribute(baseline, count, ({ seconds }) => seconds + BETWEEN).map(({ items }) =>
+    baseline.filter((result) => items.includes(result)).map(({ test }) => test),
+  );
 }
 
 /** @param {readonly Result[]} baseline */

@@ -11,7 +11,7 @@ export const SUITES = /** @type {const} */ ([
 /**
  * @typedef {{
  *   suites: Suite[], paths: string[], flags: string[], speeds: Speed[],
- *   changed: boolean, watch: boolean, install: boolean, help: boolean,
+ *   changed: boolean, watch: boolean, install: boolean, help: boolean, shard?: string,
  * }} TestRequest
  */
 
@@ -57,6 +57,8 @@ export function readArguments(words) {
     else if (word === '--watch') request.watch = true;
     else if (word === '--long') request.speeds = ['long'];
     else if (word === '--all') request.speeds = ['quick', 'long'];
+    else if (word === '--shard') request.shard = words[(at += 1)] ?? '';
+    else if (word.startsWith('--shard=')) request.shard = word.slice('--shard='.length);
     else if (suite) suites.add(suite);
     else if (WITH_VALUE.has(word)) request.flags.push(word, words[(at += 1)] ?? '');
     else if (word.startsWith('-')) request.flags.push(word);

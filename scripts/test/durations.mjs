@@ -32,16 +32,32 @@ export function writeDurations(results, path = MEASURED) {
 }
 
 /**
+ * Assigns the slowest items first, each to the group with the least work so far.
+ *
+ * @template T
+ * @param {readonly T[]} items
+ * @param {number} count - of the groups
+ * @param {(item: T) => number} secondsOf
+ * @returns {{ seconds: number, items: T[] }[]}
+ */
+export function distribute(items, count, secondsOf) {
+  const groups = Array.from({ length: count }, () => ({ seconds: 0, items: /** @type {T[]} */ ([]) }));
+  for (const item of items.toSorted((a, b) => secondsOf(b) - secondsOf(a))) {
+    const group = groups.reduce((least, other) => (other.seconds < least.seconds ? other : least));
+    group.items.push(item);
+    group.seconds += secondsOf(item);
+  }
+  return groups;
+}
+
+/**
  * Estimates the wall time of running files slowest first.
  *
  * @param {readonly number[]} seconds - of each file
  * @param {number} workers - how many files run at once
  */
-export function estimateWallTime(seconds, workers) {
-  const loads = Array.from({ length: workers }, () => 0);
-  for (const duration of seconds.toSorted((a, b) => b - a)) loads[loads.indexOf(Math.min(...loads))] += duration;
-  return Math.max(...loads);
-}
+export const estimateWallTime = (seconds, workers) =>
+  Math.max(...distribute(seconds, workers, (each) => each).map((group) => group.seconds));
 
 /** Jest's `testSequencer`. The slowest files start first, so that no run ends with one slow file and idle cores. */
 export default class SlowestFirst {

@@ -42,9 +42,13 @@ export function testFilesOf(suite, { speeds, paths }) {
 /** @param {ReadonlyMap<string, import('./journal.mjs').FileResult>} results */
 export function describeSlowest(results, count = 10) {
   const slowest = [...results]
-    .map(([file, { seconds = 0 }]) => ({ name: relative(inRoot(), file), seconds }))
+    .map(([file, { seconds = 0, cpuSeconds }]) => ({ name: relative(inRoot(), file), seconds, cpuSeconds }))
     .sort((a, b) => b.seconds - a.seconds)
     .slice(0, count);
   if (slowest.length < 2) return [];
-  return ['the slowest files:', ...slowest.map(({ name, seconds }) => `${seconds.toFixed(0).padStart(6)} s  ${name}`)];
+  const lines = slowest.map(({ name, seconds, cpuSeconds }) => {
+    const cpu = cpuSeconds === undefined ? '' : ` (${cpuSeconds.toFixed(0)} s of CPU)`;
+    return `${seconds.toFixed(0).padStart(6)} s  ${name}${cpu}`;
+  });
+  return ['the slowest files:', ...lines];
 }

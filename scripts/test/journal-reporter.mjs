@@ -1,7 +1,6 @@
 /* Jest's reporter that writes the journal (journal.mjs). */
-import { appendFileSync } from 'node:fs';
 import { stripVTControlCharacters } from 'node:util';
-import { clock, JOURNAL } from './journal.mjs';
+import { clock, note } from './journal.mjs';
 import { tallyOfFile } from './tally.mjs';
 
 /** How many lines of a failure the journal keeps. Jest's own report has the full text. */
@@ -9,11 +8,6 @@ const LINES = 12;
 
 /** Matches stack frames in dependencies, such as Jest, and in anonymous code. */
 const NOT_OURS = /^\s+at .*(?:node_modules|<anonymous>\))/;
-
-/** @param {import('./journal.mjs').Entry} entry */
-function note(entry) {
-  appendFileSync(/** @type {string} */ (process.env[JOURNAL]), `${JSON.stringify(entry)}\n`);
-}
 
 /** @param {import('@jest/reporters').TestResult} result */
 function firstFailure({ testResults, testExecError, failureMessage }) {

@@ -28,18 +28,20 @@ import { runJest } from './jest-run.mjs';
 import { FILES_AT_ONCE, MAX_FILES_AT_ONCE } from './pacing.mjs';
 import { describeUnsteady, tallyOfUnsteady, tryAgain } from './second-try.mjs';
 import { selectFiles } from './select.mjs';
+import { shardOf } from './shards.mjs';
 import { runStaticChecks } from './static-checks.mjs';
 import { closingLine, isGood, NOTHING, progressLine, sum } from './tally.mjs';
 import { inPythonZone, NODE_ZONE } from './time-zones.mjs';
 import { watch } from './watch.mjs';
 
-const USAGE = `Usage: npm test -- [SUITE ...] [PATH ...] [-t NAME] [--changed] [--watch] [--long | --all] [--install-redis]
+const USAGE = `Usage: npm test -- [SUITE ...] [PATH ...] [-t NAME] [--changed] [--watch] [--long | --all] [--shard N/M] [--install-redis]
   SUITE      static, unit, golden, integration, compat, interop or conformance
   PATH       a test file or folder, or a part of its path
   -t NAME    the tests whose names match. Other flags go to Jest too
   --changed  the tests of the files that differ from main
   --watch    repeats --changed, or the given tests, after each change
   --long     the tests that npm test leaves out; --all: both
+  --shard    part N of M parts of about equal duration, for M machines
 `;
 
 const PROGRESS_MS = 10_000;
@@ -51,7 +53,6 @@ const request = readArguments(words);
 const isCI = process.env.CI === 'true';
 const mayInstall = isCI || request.install;
 
-const wants = (/** @type {import('./arguments.mjs').Suite} */ suite) => request.suites.includes(suite);
 const suiteOfFile = (/** @type {string} */ file) => suiteOf(relative(inRoot(), file)) ?? '';
 
 if (request.help) {
@@ -74,9 +75,18 @@ function reportFailure(error) {
   return { ...NOTHING, failed: 1 };
 }
 
-async function runSuites() {
+/** Returns the test files to run, and the suites that have no files. */
+async function selectWork() {
   const selected = selectFiles(request, request.changed ? await changedFiles() : undefined, log);
   const others = request.suites.filter((suite) => suite === 'static' || suite === 'conformance');
+  if (request.shard === undefined) return { selected, others };
+  const own = new Set(shardOf(request.shard, [...selected, ...others]));
+  return { selected: selected.filter((file) => own.has(file)), others: others.filter((suite) => own.has(suite)) };
+}
+
+async function runSuites() {
+  const { selected, others } = await selectWork();
+  const wants = (/** @type {'static' | 'conformance'} */ suite) => others.includes(suite);
   log.step('test', [`${selected.length} test ${selected.length === 1 ? 'file' : 'files'}`, ...others].join(', '));
   if (selected.length === 0 && others.length === 0) return NOTHING;
 
@@ -89,7 +99,7 @@ async function runSuites() {
   const installed = ensureNodeModules({ log });
   // The examples import the package by its name, so their types are those of the build.
   const built = installed.then(() => (needsRedis || wants('static') ? build({ log }) : undefined));
-  const python = preparePython(env, selected);
+  const python = preparePython(env, selected, wants('conformance'));
   // Both Python and Redis may fall back to apt, which cannot run twice at once.
   const redis = Promise.all([installed, python]).then(() => (needsRedis ? prepareRedis(env) : undefined));
   const prepared = [built, python, redis];
@@ -179,13 +189,14 @@ async function runFiles(files, env) {
  *
  * @param {NodeJS.ProcessEnv} env
  * @param {readonly string[]} files
+ * @param {boolean} withConformance
  * @returns {Promise<import('../bootstrap/python.mjs').RealCelery | { missing: string }>}
  */
-async function preparePython(env, files) {
+async function preparePython(env, files, withConformance) {
   delete env.CELERIAC_TEST_PYTHON;
   delete env.CELERIAC_TEST_PYTHON_5_6;
   const needed = celeriesOf(files);
-  if (!needed.current && !wants('conformance')) return { missing: 'no test needs it' };
+  if (!needed.current && !withConformance) return { missing: 'no test needs it' };
   const celery = await ensurePython({ log, install: mayInstall, forTests: true });
   if ('missing' in celery) {
     if (isCI) throw new BootstrapError(`with CI=true the interop suite must run: ${celery.missing}`);

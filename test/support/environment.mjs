@@ -1,10 +1,13 @@
 /*
  * Jest's environment for Node.js, with quick access to JavaScript's built-ins. Each test file runs in a context of
  * node:vm, where every read of a global such as `Math` calls into C++. Constants of the same names are read directly.
- * Timers and `Date` are not listed, because tests replace them. The environment also runs the cleanups of fixture.ts.
+ * Timers and `Date` are not listed, because tests replace them. The environment also runs the cleanups of fixture.ts,
+ * and reports the file's CPU time, which shows whether a slow file computes or waits.
  */
+import { existsSync, readFileSync } from 'node:fs';
 import { runInContext } from 'node:vm';
 import { TestEnvironment } from 'jest-environment-node';
+import { note } from '../../scripts/test/journal.mjs';
 import { CleanupScopes } from './cleanup-scopes.mjs';
 
 const BUILT_INS = `Array, ArrayBuffer, BigInt, Boolean, Buffer, DataView, Error, JSON, Map, Math, Number, Object, Promise,
@@ -17,14 +20,25 @@ const BUILT_INS = `Array, ArrayBuffer, BigInt, Boolean, Buffer, DataView, Error,
 const EXTRA_CERTIFICATES = process.env.NODE_EXTRA_CA_CERTS;
 const INSTALLS_PACKAGES = /\/test\/interop\/(?:docs|examples)\//u;
 
+/** Returns the CPU time of this process and of its descendants that have ended. Only Linux reports the latter. */
+function readCpuSeconds() {
+  if (!existsSync('/proc/self/stat')) return undefined;
+  // utime, stime, cutime and cstime, in hundredths of a second. The name before them may contain spaces.
+  const fields = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1).split(' ');
+  return fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0) / 100;
+}
+
 export default class Environment extends TestEnvironment {
   #cleanups = new CleanupScopes();
+  #cpuSecondsBefore = readCpuSeconds();
+  #file;
 
   constructor(config, context) {
     if (EXTRA_CERTIFICATES !== undefined && INSTALLS_PACKAGES.test(context.testPath))
       process.env.NODE_EXTRA_CA_CERTS = EXTRA_CERTIFICATES;
     else delete process.env.NODE_EXTRA_CA_CERTS;
     super(config, context);
+    this.#file = context.testPath;
   }
 
   async setup() {
@@ -41,5 +55,7 @@ export default class Environment extends TestEnvironment {
     // A file that throws while it loads gets no events. It has already failed, so further errors are dropped.
     await this.#cleanups.leave();
     await super.teardown();
+    if (this.#cpuSecondsBefore !== undefined)
+      note({ event: 'cpu', file: this.#file, cpuSeconds: readCpuSeconds() - this.#cpuSecondsBefore });
   }
 }

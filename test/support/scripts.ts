@@ -24,6 +24,7 @@ export interface Tally {
 export interface FileResult {
   tally: Tally;
   failure?: string;
+  cpuSeconds?: number;
 }
 
 interface ConformanceResult {
@@ -110,6 +111,7 @@ interface Modules {
       changed: boolean;
       watch: boolean;
       install: boolean;
+      shard?: string;
     };
   };
   'test/changed': { changedFiles: (checkout: string) => Promise<string[]> };
@@ -134,13 +136,17 @@ interface Modules {
     QUICK_WITH_SERVERS: string[];
     isQuick: (file: string) => boolean;
     testFilesOf: (suite: string, request: { speeds: string[]; paths: string[] }) => string[];
-    describeSlowest: (results: ReadonlyMap<string, { seconds: number }>, count: number) => string[];
+    describeSlowest: (
+      results: ReadonlyMap<string, { seconds?: number; cpuSeconds?: number }>,
+      count: number,
+    ) => string[];
   };
   'test/durations': {
     default: new () => { sort: (tests: readonly unknown[]) => unknown[] };
     estimateWallTime: (seconds: readonly number[], workers: number) => number;
     readDurations: () => Record<string, number>;
   };
+  'test/shards': { shardOf: (shard: string, parts: readonly string[]) => string[] };
   'test/tally': {
     sum: (tallies: readonly Tally[]) => Tally;
     closingLine: (tally: Tally) => string;

@@ -8,6 +8,7 @@ const { describeSlowest, isQuick, testFilesOf } = await script('test/files');
 const { readJournal } = await script('test/journal');
 const { describeUnsteady, tallyOfUnsteady, tryAgain } = await script('test/second-try');
 const { default: SlowestFirst, estimateWallTime, readDurations } = await script('test/durations');
+const { shardOf } = await script('test/shards');
 const { readNodeName } = await script('quickstart/worker-process');
 
 const ALL = ['static', 'unit', 'golden', 'integration', 'compat', 'interop', 'conformance'];
@@ -50,6 +51,19 @@ test('the slowest files are listed, the slowest first', () => {
   expect(describeSlowest(results, 2)).toEqual(['the slowest files:', '    61 s  test/61.2.ts', '     9 s  test/9.ts']);
 });
 
+test('the list of the slowest files has the CPU time that the journal has of a file', () => {
+  const entries = [
+    { event: 'cpu', file: 'test/waits.ts', cpuSeconds: 2.04 },
+    { event: 'end', file: 'test/other.ts', seconds: 9 },
+    { event: 'end', file: 'test/waits.ts', seconds: 60 },
+  ];
+  const { ended } = readJournal(entries.map((entry) => `${JSON.stringify(entry)}\n`).join(''));
+  expect(describeSlowest(ended, 2).slice(1)).toEqual([
+    '    60 s  test/waits.ts (2 s of CPU)',
+    '     9 s  test/other.ts',
+  ]);
+});
+
 describe('the recorded durations of test files', () => {
   const durations = Object.entries(readDurations());
   /** On the two cores where they were recorded, three files run at once. */
@@ -79,6 +93,33 @@ describe('the recorded durations of test files', () => {
   });
   test('give an estimated total run time equal to that of the busiest test worker', () => {
     expect(estimateWallTime([1, 5, 2, 2, 3], 2)).toBe(7);
+  });
+});
+
+describe('--shard', () => {
+  const files = WITH_FILES.flatMap((suite) => testFilesOf(suite, readArguments(['--all'])));
+  const parts = [...files, join(process.cwd(), 'test', 'unit', 'unrecorded.test.ts'), 'static', 'conformance'];
+  const shards = (count: number, all = parts): string[][] =>
+    Array.from({ length: count }, (_, at) => shardOf(`${at + 1}/${count}`, all));
+
+  test.each([[['--all', '--shard=2/4']], [['--shard', '2/4', '--all']]])('%j is not passed to Jest', (words) => {
+    expect(readArguments(words)).toMatchObject({ shard: '2/4', suites: ALL, paths: [], flags: [] });
+  });
+  test.each([1, 4, 7])('%i shards together run each file and suite exactly once', (count) => {
+    expect(shards(count).flat().sort()).toEqual(parts.toSorted());
+  });
+  test('the shards do not depend on the order in which a machine lists the files', () => {
+    expect(shards(4, parts.toReversed())).toEqual(shards(4));
+  });
+  test('the shards have about the same recorded duration', () => {
+    const durations = new Map(Object.entries(readDurations()).map(([file, time]) => [join(process.cwd(), file), time]));
+    const seconds = shards(4, [...durations.keys()]).map((shard) =>
+      shard.reduce((total, file) => total + (durations.get(file) ?? 0), 0),
+    );
+    expect(Math.max(...seconds) / Math.min(...seconds)).toBeLessThan(1.01);
+  });
+  test.each(['', '2', '0/4', '5/4', '1/0', '1.5/4', 'a/b'])('"%s" is refused', (shard) => {
+    expect(() => shardOf(shard, parts)).toThrow(`such as 2/4, not "${shard}"`);
   });
 });
 
