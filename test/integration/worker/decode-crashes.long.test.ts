@@ -1,17 +1,29 @@
-/** A message that exhausts a worker's heap while it is decoded ends like any other task that crashes workers. */
+/**
+ * A message that exhausts a worker's heap while it is decoded ends like any other task that crashes workers. The first
+ * test exhausts a real heap. That is slow, so in the others a decoder of the app kills the worker.
+ */
 import { beforeEach, expect, test } from '@jest/globals';
 import { join } from 'node:path';
-import { Celeriac, chord, type AsyncResult } from '../../../src/index.ts';
+import { Celeriac, chord, registerSerializer, registerType, type AsyncResult } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
-import { startWorker, type RunningWorker } from '../../support/processes.ts';
+import { SHORT_GRACE, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { endLeases } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'small-heap.mjs');
 /** 8 MB of JSON, which need far more than the heap. */
 const ROWS = Array.from({ length: 500_000 }, () => ({ a: [], b: {} }));
+/** Makes a message large enough to be suspected of a crash. */
+const PADDING = 'x'.repeat(100_000);
+
+/** The app dies when it decodes this type, or any message of the serializer. */
+class Fatal {}
+const fatal = new Fatal();
+registerType(Fatal, 'fatal', String, () => fatal);
+registerSerializer('fatal', { contentType: 'application/x-fatal', encode: JSON.stringify, decode: JSON.parse });
+
 const server = useRedis();
 let url: string;
 let redis: RedisPort;
@@ -31,8 +43,8 @@ const start = (heapMebibytes = 64, awaitReady = false): Promise<RunningWorker> =
     {
       app: APP,
       args: ['--without-mingle'],
-      settings: { celeriac_max_crashes: 1, celeriac_recovery_interval: 0.2, accept_content: ['json', 'msgpack'] },
-      env: { NODE_OPTIONS: `--max-old-space-size=${heapMebibytes}` },
+      settings: { celeriac_max_crashes: 1, celeriac_recovery_interval: 0.2, accept_content: ['json', 'fatal'] },
+      env: { ...SHORT_GRACE, NODE_OPTIONS: `--max-old-space-size=${heapMebibytes}` },
       awaitReady,
     },
   );
@@ -78,21 +90,25 @@ test('its chord fails, its errback runs, the tasks around it succeed, and a larg
 }, 300_000);
 
 test.each([
-  ['is compressed, and reaches an idle worker', 'early', { compression: 'zlib' }],
-  ['is MessagePack, is acknowledged late, and waits for its ETA', 'late', { serializer: 'msgpack', countdown: 1 }],
+  ['is compressed, and reaches an idle worker', 'early', { args: [fatal], compression: 'zlib' }],
+  [
+    'is not JSON, is acknowledged late, and waits for its ETA',
+    'late',
+    { args: [PADDING], serializer: 'fatal', countdown: 1 },
+  ],
 ])(
   'it fails and becomes a dead letter if it %s',
   async (_how, task, options) => {
     worker = await start(64, true);
     await until('it to be idle', async () => String(await redis.command('CLIENT', 'LIST')).includes('cmd=blmove'));
-    const large = await client.sendTask(task, { args: [ROWS], ...options });
+    const large = await client.sendTask(task, options);
     expect([await deathsUntilDeadLetter(), await outcome(large)]).toEqual([3, LOST]);
   },
   300_000,
 );
 
 test('it becomes a dead letter if its task is not registered', async () => {
-  const large = await client.sendTask('unknown', { args: [ROWS] });
+  const large = await client.sendTask('unknown', { args: [fatal, PADDING] });
   expect([await deathsUntilDeadLetter(), await large.state()]).toEqual([4, 'FAILURE']);
 }, 300_000);
 
@@ -104,7 +120,7 @@ test('a message that does not even fit into the heap undecoded becomes a dead le
 
 test('a large message is not blamed for the crashes of a task that is fetched with it', async () => {
   const crashing = await client.sendTask('exhausts');
-  const large = await client.sendTask('late', { args: ['x'.repeat(100_000)] });
+  const large = await client.sendTask('late', { args: [PADDING] });
   await deathsUntilDeadLetter();
   expect([await outcome(crashing), await outcome(large)]).toEqual([expect.stringContaining('ran alone'), 100_000]);
 }, 300_000);
