@@ -20,7 +20,7 @@ const LATER_SUBJECTS =
   /^the (?:list of blockers|setting (?:celeriac_(?:python_(?:queues|beat_schedule)|django_database_timezone|database_result_format)|redbeat_.*))$/u;
 
 /** The findings that are compared. The others depend on the environment, or follow from the settings or tasks. */
-const NOT_CARRIED_OVER = /^(?:backend|base|bootstep|errback|lock|serializer|signal|router|setting|option)$/u;
+const NOT_CARRIED_OVER = /^(?:backend|base|bootstep|errback|lock|serializer|signal|router?|setting|option)$/u;
 const BLOCKERS = /^(?:table|tenant|store|health)$/u;
 
 /** Returns a short hash of a file's content. Line endings are normalized first, because Git may have converted them. */

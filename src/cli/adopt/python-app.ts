@@ -16,8 +16,11 @@ export interface PythonApp {
   readonly findings: readonly Finding[];
 }
 
-/** The nearest use of each kind in a task's source. `python` is a package, and `unread` is code that was not followed. */
-export type TaskNeeds = Readonly<Partial<Record<'orm' | 'network' | 'python' | 'unread', Use>>>;
+/**
+ * The nearest use of each kind in a task's source. `python` is a package, `unread` is code that was not followed, and
+ * `handoff` is a call that passes the work on to other tasks.
+ */
+export type TaskNeeds = Readonly<Partial<Record<'orm' | 'network' | 'python' | 'unread' | 'handoff', Use>>>;
 
 export interface Use {
   /** The name in the source, such as `requests.post`. */
@@ -61,7 +64,7 @@ export interface Finding {
     | 'router' | 'setting' | 'option' | 'workers' | 'beat' | 'eager'
     | 'broker' | 'redis' | 'results' | 'table' | 'store' | 'connection' | 'variable' | 'health'
     | 'unconfigured' | 'queue' | 'pickle' | 'decorator' | 'attribute' | 'model' | 'ignored'
-    | 'tenant' | 'scope' | 'passed' | 'sender' | 'untranslated';
+    | 'tenant' | 'scope' | 'passed' | 'sender' | 'untranslated' | 'route' | 'caller' | 'django' | 'unregistered';
   readonly subject: string;
   readonly details: readonly string[];
   /** Set if this finding keeps a worker from working, although others of its kind are only notes. */

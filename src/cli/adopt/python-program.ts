@@ -11,7 +11,14 @@ const SHARED_MODULES = ['celeriac_values', 'celeriac_settings', 'celeriac_code',
  * last one has `main`.
  */
 const MODULES = {
-  describe: [...SHARED_MODULES, 'celeriac_types', 'celeriac_options', 'celeriac_needs', 'celeriac_describe'],
+  describe: [
+    ...SHARED_MODULES,
+    'celeriac_types',
+    'celeriac_options',
+    'celeriac_sources',
+    'celeriac_needs',
+    'celeriac_describe',
+  ],
   probe: [...SHARED_MODULES, 'celeriac_probe'],
 } as const;
 

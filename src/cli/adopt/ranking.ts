@@ -7,14 +7,16 @@ const TITLES = {
   split: 'Worth splitting',
   unclear: 'Read these yourself',
   stay: 'Should stay in Python',
+  done: 'Already split',
 } as const;
 
 const SPLIT_ADVICE =
-  'Keep loading and saving in Python, and move the network I/O: see "How do I move only the slow part of a Python task?" in docs/write/recipes.md.';
+  'Keep loading and saving in Python, and move the network I/O. A split costs more CPU, so it pays only if calls wait for a free Python ' +
+  'process while the others wait for the network: see "How do I move only the slow part of a Python task?" in docs/write/recipes.md.';
 
 const ESTIMATE =
   'This ranking is an estimate from the source of each task, and of the plain functions that it calls, two levels deep. ' +
-  'It misses what most methods, task classes and signal handlers do, so read a task before you move it.';
+  'It misses what most methods, properties, task classes and signal handlers do, so read a task before you move it.';
 
 interface Ranked {
   readonly name: string;
@@ -47,10 +49,12 @@ export function rankingSection(needs: Readonly<Record<string, TaskNeeds>>, maxTa
   return groups.length === 0 ? [] : ['## Where to start', ESTIMATE, ...groups];
 }
 
-function judge({ orm, network, python, unread }: TaskNeeds): Pick<Ranked, 'verdict' | 'reason'> {
+function judge({ orm, network, python, unread, handoff }: TaskNeeds): Pick<Ranked, 'verdict' | 'reason'> {
   const io = network && `does network I/O (${describe(network)})`;
   const tie = orm ? `uses the ORM (${describe(orm)})` : python && `needs a Python package (${describe(python)})`;
   const doubt = unread === undefined ? '' : `, but some code was not read (${describe(unread)})`;
+  if (handoff !== undefined && io === undefined)
+    return { verdict: 'done', reason: `passes its work on to other tasks (${describe(handoff)})${doubt}` };
   if (tie !== undefined)
     return io === undefined
       ? { verdict: 'stay', reason: `${tie}, and no network I/O was found${doubt}` }

@@ -66,6 +66,22 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
     'Routers',
     'Tasks that a celeriac worker sends, such as the next task of a chain, do not use these routers. Rewrite them as functions or regular expressions in `taskRoutes` in tasks.ts, which replaces the routes of settings.json.',
   ],
+  route: [
+    'Fields of routes',
+    'celeriac does not accept these fields or their values, so they do not apply to tasks that it sends. The other fields of each route are kept. Pass an option such as `expires` with the call, and declare the type of an exchange in `task_queues`.',
+  ],
+  caller: [
+    'Callers that choose the queue',
+    "These calls pass `queue=`, which overrides the task's route and its decorator. To move such a task, change them too, or let the celeriac worker consume their queues. The calls were found by the task's name, so there may be more.",
+  ],
+  django: [
+    "Tasks of Django's `@task`",
+    "Their parameters, queue and ranking come from the function behind `@task`. A moved task does not send Django's signals `task_started` and `task_finished`, and gets celeriac's context in place of a `TaskContext`.",
+  ],
+  unregistered: [
+    "Tasks of Django's `@task` that were not read",
+    'adopt found no Celery task for each of these functions, so they are not ranked and cannot move. Their backend does not use Celery, or runs them all through one task.',
+  ],
   base: [
     'Methods of task classes',
     "These methods do not run for a moved task. Move the code of `__call__` into its handler, and that of a hook such as `on_failure` into the option `onFailure`. The skeleton from `--task` lists what its task needs. Python's `apply_async` still runs in Python callers, but not when a celeriac worker sends the task.",

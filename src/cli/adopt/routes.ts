@@ -41,6 +41,10 @@ export function describeRoutes(adoption: Adoption, moved: readonly string[], app
   if (unsent.length > 0) lines.push(`Python cannot send ${listed(unsent)}: the route leads to no declared queue.`);
   if (moved.length > 0 && adoption.findings.some(({ kind }) => kind === 'router'))
     lines.push("The app's routers may choose another queue for some calls.");
+  for (const { kind, subject, details } of adoption.findings) {
+    if (kind === 'caller' && moved.includes(subject))
+      lines.push(`Callers of ${subject} pass queue=, which overrides its route: ${listed(details)}.`);
+  }
   if (queues.length === 0)
     return [
       ...lines,

@@ -55,6 +55,9 @@ const SECRET = { __python__: 'its default looks like a secret, and is left out' 
 const ESSENTIAL_SETTINGS =
   /^(?:broker_(?:\w*url|use_ssl|transport_options)|result_backend(?:_transport_options)?|redis_backend_use_ssl|(?:result_)?accept_content|(?:task|result)_(?:serializer|compression)|task_queues|celeriac_django_\w+_url)$/u;
 
+/** The fields of a route without which a task would go to another queue. */
+const DESTINATION_FIELDS = /^(?:queue|exchange|routing_key)$/u;
+
 export function adopt(app: PythonApp): Adoption {
   const findings = app.findings.map((finding) => (isSerializerInUse(finding, app) ? asBlocker(finding) : finding));
   const converted = convertSettings(app.settings, findings);
@@ -184,11 +187,8 @@ function staticRoutes(setting: unknown, findings: Finding[]): unknown {
     }
     const pairs = (Array.isArray(router) ? router : Object.entries(router)) as [unknown, unknown][];
     const routes = pairs.flatMap(([pattern, given]): [string, unknown][] => {
-      // If the destination is a kombu Queue object, use the queue's name.
       const route =
-        isObjectNotArray(given) && isObjectNotArray(given['queue'])
-          ? { ...given, queue: given['queue']['name'] }
-          : given;
+        typeof pattern === 'string' && isObjectNotArray(given) ? knownFields(pattern, given, findings) : given;
       const problem = typeof pattern === 'string' ? validationError(() => new Routes({ [pattern]: route })) : '';
       if (problem === undefined) return [[pattern as string, route]];
       findings.push({
@@ -201,6 +201,22 @@ function staticRoutes(setting: unknown, findings: Finding[]): unknown {
     return routes.length === 0 ? [] : [Object.fromEntries(routes)];
   });
   return tables.length > 1 ? tables : tables[0];
+}
+
+/** Removes the fields of a route that celeriac does not accept. Celery accepts any option of `apply_async` there. */
+function knownFields(pattern: string, given: Options, findings: Finding[]): Options {
+  // Not a dict but a Python object, which the caller reports.
+  if ('__python__' in given) return given;
+  // If the destination is a kombu Queue object, use the queue's name.
+  const { queue } = given;
+  const route = isObjectNotArray(queue) && 'name' in queue ? { ...given, queue: queue['name'] } : given;
+  const known = Object.entries(route).filter(([field, value]) => {
+    if (validationError(() => new Routes({ [pattern]: { [field]: value } })) === undefined) return true;
+    const finding: Finding = { kind: 'route', subject: pattern, details: [field] };
+    findings.push(DESTINATION_FIELDS.test(field) ? asBlocker(finding) : finding);
+    return false;
+  });
+  return Object.fromEntries(known);
 }
 
 function staticAnnotations(setting: unknown, findings: Finding[]): unknown {

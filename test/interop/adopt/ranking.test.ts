@@ -52,8 +52,11 @@ test('tasks that are tied to Python, with no network I/O within two calls, shoul
   expect(ranked('Should stay in Python')).toEqual([
     `by_name uses the ORM (model.objects.all), ${none}`,
     `catches uses the ORM (User.objects.get, through load), ${none}`,
+    `class_method uses the ORM (Item.resolve_all), ${none}, but some code was not read (Item.resolve_all)`,
     `direct uses the ORM (User.objects.get, through catches > load), ${none}`,
     `far uses the ORM (transaction.atomic), ${none}, but some code was not read (fetch, through far_relay > relay)`,
+    `inherited uses the ORM (User.objects.get, through load), ${none}, but some code was not read (load().email_user)`,
+    `method uses the ORM (Item.objects.filter), ${none}, but some code was not read (item.resolve)`,
     `unpickle needs a Python package (pickle.loads), ${none}`,
   ]);
 });
@@ -63,13 +66,21 @@ test('a task that depends on code that was not read is never said to move whole'
     [
       ['computed', 'a computed function'],
       ['deep', 'load, through outer > inner'],
+      ['each_handler', 'handler.resolve'],
       ['generated', 'code whose source is missing'],
       ['imports_late', 'work'],
       ['lazy', 'client.send'],
       ['pickled', 'user.save, an attribute of an argument'],
-      ['service', 'Service'],
+      ['service', 'Service().run'],
     ].map(([name, code]) => `${name} depends on code that was not read (${code})`),
   );
+});
+
+test('a task that passes its work on is not advised to move', () => {
+  expect(ranked('Already split')).toEqual([
+    'chained passes its work on to other tasks (node.post)',
+    'replaced passes its work on to other tasks (self.replace)',
+  ]);
 });
 
 test('ranking runs no task, lazy object or import, and says that it is an estimate', () => {

@@ -46,6 +46,24 @@ def cut(): pass`;
     expect(own).toContain('worker -Q node,video -n node@%h');
   });
 
+  test('adopt names the callers that pass a queue, also in modules that the worker does not import', async () => {
+    project.write('site_code/__init__.py', '');
+    project.write('site_code/broken.py', 'queue = (');
+    project.write('site_code/tests/test_views.py', "resize.apply_async(queue='test')");
+    project.write(
+      'site_code/views.py',
+      `from shop import app, cut, mail, resize as shrink
+shrink.apply_async(queue='fast')
+mail.s().set(queue=name).delay()
+app.send_task('shop.resize', queue='slow')
+cut.apply_async(countdown=1), print(queue=cut)`,
+    );
+    const output = await adopt(`import site_code\n${routed('')}`, ['shop.resize']);
+    const callers = 'site_code/views.py:2, site_code/views.py:4';
+    expect(output).toContain(`queue\n\n- \`shop.mail\`: site_code/views.py:3\n- \`shop.resize\`: ${callers}\n\n`);
+    expect(output).toContain(`Callers of shop.resize pass queue=, which overrides its route: ${callers}.`);
+  });
+
   test('adopt reports an undeclared queue as a blocker if a migrated task or task_routes uses it, and otherwise as a note', async () => {
     const note = await adopt(routed(`${STRICT}, task_routes={'shop.mail': {'queue': 'node'}}`));
     expect(note).toMatch(/## Blockers[^#]*### Queues that are not declared\n\n- `node`: shop\.mail\n\n/u);
@@ -55,6 +73,58 @@ def cut(): pass`;
     expect(blocker).toMatch(/## Blockers[^#]*### Queues that are not declared\n\n- `video`: shop\.cut\n\n/u);
     expect(blocker).toContain('Python cannot send shop.cut');
     expect(blocker).not.toContain('-Q');
+  });
+});
+
+// With Python 3.14 as CELERIAC_TEST_PYTHON, these are its lazy annotations.
+test('a type that is imported only for the type checker is unknown, and the other types stay', async () => {
+  project.write(
+    'hinted.py',
+    `${APP}
+from typing import TYPE_CHECKING, TypedDict
+if TYPE_CHECKING: from shop.models import User
+class Order(TypedDict):
+    id: int
+    user: User
+@app.task(bind=True, autoretry_for=[OSError])
+def mail(self, users: list[User], order: Order) -> str: pass`,
+  );
+  await adopt(`import sys
+future = '' if sys.version_info >= (3, 14) else 'from __future__ import annotations\\n'
+exec(future + open('hinted.py').read())`);
+  expect(project.read('worker/python-tasks.ts')).toContain(
+    '<[users: unknown, order: { "id": number; "user": unknown }], string,',
+  );
+});
+
+test("adopt reads the function behind Django's @task, and lists those that have no Celery task", async () => {
+  // The tests' Django is 5.2. This has the fields of Django 6's `Task`, and registers it as django-tasks-celery does.
+  project.write(
+    'site-packages/django_tasks/base.py',
+    `from celery import shared_task
+class Task:
+    def __init__(self, func, backend, queue_name, takes_context):
+        vars(self).update(locals(), module_path=f'{func.__module__}.{func.__qualname__}')
+        def run(*args, **kwargs): return self.func(*args, **kwargs)
+        if backend == 'default': shared_task(name=self.module_path)(run)
+def task(backend='default', queue_name='default', takes_context=False):
+    return lambda func: Task(func, backend, queue_name, takes_context)`,
+  );
+  const output = await adopt(`${APP}
+import sys, urllib.request
+sys.path.insert(0, 'site-packages')
+from django_tasks.base import task
+@task(queue_name='web', takes_context=True)
+def ping(context, url: str) -> int: return urllib.request.urlopen(url).status
+@task(backend='database')
+def clean(): pass`);
+  expect(output).toMatch(/### Can move whole: 1\n\n1\. `shop\.ping` does network I\/O/u);
+  expect(output).toContain("that were not read\n\n- `TASKS['database']`: shop.clean\n");
+  expect(output).not.toContain('Decorators');
+  expect(project.read('worker/python-tasks.ts')).toContain('app.remote<[url: string], number,');
+  expect(JSON.parse(project.read('worker/settings.json'))).toMatchObject({
+    celeriac_python_queues: { web: ['shop.ping'] },
+    celeriac_python_tasks: { 'shop.ping': { queue: 'web' } },
   });
 });
 

@@ -20,10 +20,42 @@ def annotated_names(task, app):
     return {name for annotation in resolve_all(app.annotations, task) for name in annotation}
 
 
+def run_of(task):
+    """Returns the function that the app has declared as the task, with its decorators."""
+    django_task = django_task_of(task)
+    return task.run if django_task is None else django_task.func
+
+
 def wrappers_of(task):
+    return wrappers_around(run_of(task))
+
+
+def wrappers_around(function):
     wrappers = []
-    inspect.unwrap(task.run, stop=wrappers.append)
+    inspect.unwrap(function, stop=wrappers.append)
     return wrappers
+
+
+def is_django_task(value):
+    """Returns true for what Django's `@task` returns, or that of its backport django-tasks."""
+    return any(base.__name__ == "Task" and base.__module__.startswith(("django.tasks.", "django_tasks.")) for base in type(value).__mro__)
+
+
+def django_task_of(task):
+    """Returns the Django task that a Celery task runs, or None. Its backend registers a closure over it."""
+    wrappers = [*wrappers_around(task.run), inspect.unwrap(task.run)]
+    enclosed = (value for wrapper in wrappers for value in closure_of(wrapper) if is_django_task(value))
+    # An ordinary task may enclose one too, to send it.
+    return next((each for each in enclosed if task.name.endswith(each.module_path)), None)
+
+
+def closure_of(function):
+    function = function.__func__ if type(function) is types.MethodType else function
+    for cell in function.__closure__ or () if type(function) is types.FunctionType else ():
+        try:
+            yield cell.cell_contents
+        except ValueError:
+            pass  # A variable of the enclosing function has no value.
 
 
 def find_task_code(task, app, found):
@@ -33,10 +65,13 @@ def find_task_code(task, app, found):
         hooks = [name for name in HOOKS if name in vars(base) and not (is_own and name in annotated)]
         if hooks and not base.__module__.startswith(CARRIED_OVER):
             found("base", ", ".join(hooks) if is_own else f"{path_of(base)} ({', '.join(hooks)})", task.name)
+    django_task = django_task_of(task)
+    if django_task is not None:
+        found("django", f"TASKS[{django_task.backend!r}]", task.name)
     for decorator in map(decorator_of, wrappers_of(task)):
         if not decorator.startswith(CARRIED_OVER):
             found("decorator", decorator, task.name)
-    innermost = inspect.unwrap(task.run)
+    innermost = inspect.unwrap(run_of(task))
     if is_bare_wrapper(innermost) and not decorator_of(innermost).startswith(CARRIED_OVER):
         found("decorator", f"{decorator_of(innermost)} (without functools.wraps)", task.name)
 
@@ -47,12 +82,8 @@ def is_bare_wrapper(function):
     variadic = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
     if not inspect.isfunction(function) or function.__code__.co_flags & variadic != variadic:
         return False
-    try:
-        enclosed = [cell.cell_contents for cell in function.__closure__ or ()]
-    except ValueError:
-        return False  # A variable of the enclosing function has no value.
     # By `type`, which does not evaluate a proxy.
-    return types.FunctionType in map(type, enclosed)
+    return types.FunctionType in map(type, closure_of(function))
 
 
 def decorator_of(wrapper):

@@ -14,12 +14,13 @@ from celery.app.utils import find_app
 from celery.exceptions import QueueNotFound
 from kombu.transport.virtual.exchange import TopicExchange
 
-from celeriac_code import find_task_code, find_worker_code
+from celeriac_code import django_task_of, find_task_code, find_worker_code, run_of
 from celeriac_headers import add_header_settings
 from celeriac_needs import needs_of
-from celeriac_options import batch_of, find_other_options, own_options
+from celeriac_options import batch_of, django_queue_of, find_other_options, own_options
 from celeriac_settings import Findings, settings_of
-from celeriac_types import hints_of, typescript, union
+from celeriac_sources import find_callers, find_unregistered_tasks
+from celeriac_types import hints_of, signature_of, typescript, union
 from celeriac_values import path_of, plain
 
 # Tasks
@@ -80,11 +81,15 @@ def describe_lock(task, parameters, settings, found):
 
 
 def describe_task(task, app, settings, found):
-    function = inspect.unwrap(task.run)
-    batch = batch_of(task)
+    function = inspect.unwrap(run_of(task))
+    batch, django_task = batch_of(task), django_task_of(task)
     # The function of a batch task takes a list of requests, which says nothing about the arguments or the result of a call.
-    run, hints = (task.run, hints_of(function)) if batch is None else (lambda *args, **kwargs: None, {})
-    parameters = [describe_parameter(each, hints) for each in inspect.signature(run).parameters.values()]
+    run, hints = (run_of(task), hints_of(function)) if batch is None else (lambda *args, **kwargs: None, {})
+    parameters = [describe_parameter(each, hints) for each in signature_of(run).parameters.values()]
+    is_bound = batch is None and inspect.ismethod(getattr(task, "_orig_run", task.run))  # autoretry_for wraps `run`
+    if django_task is not None:
+        is_bound = bool(getattr(django_task, "takes_context", False))
+        parameters = parameters[1:] if is_bound else parameters
     find_task_code(task, app, found)
     find_other_options(task, app, found)
     if [each["name"] for each in parameters][:2] == ["request", "exc"]:
@@ -92,7 +97,7 @@ def describe_task(task, app, settings, found):
     return {
         "name": task.name,
         "doc": (inspect.getdoc(function) or "").split("\n\n")[0],
-        "isBound": batch is None and inspect.ismethod(getattr(task, "_orig_run", task.run)),  # autoretry_for wraps `run`
+        "isBound": is_bound,
         "parameters": parameters,
         "result": typescript(hints["return"]) if "return" in hints else "unknown",
         "options": {**own_options(task, app), **describe_lock(task, parameters, settings, found)},
@@ -123,7 +128,7 @@ def tasks_by_queue(app, names, found):
             return None  # A router that needs the arguments of a call.
 
     router.query_router = ask_safely
-    calls = [(name, {}) for name in names]
+    calls = [(name, {"queue": django_queue_of(app.tasks[name])}) for name in names]
     calls += [(entry["task"], entry.get("options") or {}) for entry in beat_entries(app).values() if entry.get("task") in names]
     tasks = {}
     for name, given in calls:
@@ -213,6 +218,8 @@ def main(answer):
     find_health_check(app, found)
     if names:
         settings["celeriac_python_queues"] = tasks_by_queue(app, names, found)
+    find_callers([app.tasks[name] for name in names], found)
+    find_unregistered_tasks([app.tasks[name] for name in names], found)
     needs = {name: needs_of(app.tasks[name]) for name in names}
     described = {"settings": settings, "tasks": tasks, "needs": needs, "findings": found.list()}
     answer({"name": str(app.main or app_name), "celery": celery.__version__, **described})

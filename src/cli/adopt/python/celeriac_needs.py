@@ -11,16 +11,15 @@ import functools
 import importlib.util
 import inspect
 import linecache
-import os
 import sys
-import sysconfig
 import types
 import uuid
 
 import celery
 from celery.local import Proxy
 
-from celeriac_code import wrappers_of
+from celeriac_code import django_task_of, run_of, wrappers_of
+from celeriac_sources import origin_of, own_methods, sent_name, split
 
 # The levels of calls that are followed from the task's function.
 MAX_DEPTH = 2
@@ -44,6 +43,11 @@ PYTHON_ONLY = ["pickle", "_pickle", "shelve", "marshal", "ctypes"]
 # The attributes of the values that a JSON message can hold.
 PLAIN_TYPES = [str, bytes, int, float, list, dict, datetime.datetime, decimal.Decimal, uuid.UUID]
 PLAIN_ATTRIBUTES = {name for kind in PLAIN_TYPES for name in dir(kind)}
+# The methods that only query, send a task or work on a set, on whatever value they are called.
+HARMLESS_METHODS = {*PLAIN_ATTRIBUTES, *ORM_ATTRIBUTES, *dir(set)} | set("""
+    all filter filter_by exclude order_by annotate aggregate distinct only defer first last exists iterator none query scalars
+    s si set delay apply_async delay_on_commit apply_async_on_commit
+""".split())
 
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda)
 MISSING = object()
@@ -54,7 +58,7 @@ class Unloaded(str):
 
 
 def needs_of(task):
-    """Returns the nearest use of each kind: `orm`, `network`, `python` (a package), and `unread` (code that was not followed)."""
+    """Returns the nearest use of each kind: `orm`, `network`, `python`, `unread` and `handoff`. See `TaskNeeds` in ../python-app.ts."""
     reader = Reader(task)
     try:
         reader.read()
@@ -69,22 +73,32 @@ class Reader:
 
     def __init__(self, task):
         self.task, self.needs, self.seen, self.queue = task, {}, set(), collections.deque()
-        self.function = function_of(task.run)
+        self.function = function_of(run_of(task))
         self.package = str(getattr(self.function, "__module__", "")).split(".")[0]
 
     def read(self):
         if type(self.function) is not types.FunctionType:
             return self.note("unread", "a callable that is not a function", [])
-        is_bound = inspect.ismethod(getattr(self.task, "_orig_run", self.task.run))
+        is_bound = django_task_of(self.task) is None and inspect.ismethod(getattr(self.task, "_orig_run", self.task.run))
         self.follow(self.function, self.task if is_bound else MISSING, [])
         for wrapper in (getattr(each, "__func__", each) for each in wrappers_of(self.task)):
             if type(wrapper) is types.FunctionType and self.kind_of_module(wrapper.__globals__.get("__name__", "")) == "own":
                 self.follow(wrapper, MISSING, ["a decorator"])
         while self.queue:
             self.read_function(*self.queue.popleft())
+        # A method of a package matters only if it may hide network I/O. If the task uses neither the ORM nor a package, its
+        # values come from its message and from the code that was read.
+        method = self.needs.pop("method", None)
+        if method is not None and ("orm" in self.needs or "python" in self.needs):
+            self.needs.setdefault("unread", method)
 
     def note(self, kind, name, via):
         self.needs.setdefault(kind, {"name": name, "via": via})
+
+    def note_method(self, name, text, via):
+        """Notes the call of a method on a value whose class is not known."""
+        if name not in HARMLESS_METHODS:
+            self.note("unread" if name in own_methods() else "method", text, via)
 
     def follow(self, function, owner, via):
         if function in self.seen:
@@ -102,7 +116,7 @@ class Reader:
         for expression, is_called in references_in(node):
             root, names = split(expression)
             value = scope.lookup(root.id) if isinstance(root, ast.Name) else MISSING
-            text = ".".join([root.id, *names] if isinstance(root, ast.Name) else names) or "a computed function"
+            text = text_of(expression) if names or isinstance(root, ast.Name) else "a computed function"
             if value is not MISSING:
                 self.read_reference(value, names, text, is_called, via)
             elif set(names) & set(ORM_ATTRIBUTES):
@@ -112,11 +126,18 @@ class Reader:
                     self.note("unread", text, via)
             elif not via and getattr(root, "id", None) in scope.parameters and root.id not in scope.assigned and names[0] not in PLAIN_ATTRIBUTES:
                 self.note("unread", f"{text}, an attribute of an argument", via)
+            if value is MISSING and names and is_called:
+                self.note_method(names[-1], text, via)
+        for name in (sent_name(each) for each in ast.walk(node) if isinstance(each, ast.Call)):
+            if name is not None and name not in self.task.app.tasks:
+                self.note("handoff", name, via)
         # Last, because the name of a model says more.
         if hints:
             self.note("orm", hints[0], via)
 
     def read_reference(self, value, names, text, is_called, via):
+        if value is self.task and names == ["replace"]:
+            return self.note("handoff", text, via)
         owner = MISSING
         for index, name in enumerate([*names, None]):
             value = value._get_current_object() if issubclass(type(value), Proxy) else value
@@ -136,6 +157,9 @@ class Reader:
             owner, value = MISSING if issubclass(type(value), (types.ModuleType, staticmethod)) else value, member
         if issubclass(type(value), type) and issubclass(value, BaseException):
             return
+        # The rest of the chain was not resolved: it starts at a model, a property or an attribute that is set later.
+        if name is not None and is_called and (kind in ("orm", "own") or issubclass(type(value), (property, functools.cached_property))):
+            self.note_method(names[-1], text, via)
         if kind in ("orm", "python") or (kind == "network" and is_called):
             self.note(kind, text, via)
         elif kind == "own":
@@ -234,12 +258,13 @@ def references_in(function):
         stack.extend((child, isinstance(node, ast.Call) and child is node.func) for child in reversed(children))
 
 
-def split(node):
-    """Splits `a().b.c` into the node of `a()` and the names after it."""
-    names = []
-    while isinstance(node, ast.Attribute):
-        node, names = node.value, [node.attr, *names]
-    return node, names
+def text_of(node):
+    """Returns the source of a reference, without arguments and indexes."""
+    if isinstance(node, ast.Attribute):
+        return f"{text_of(node.value)}.{node.attr}"
+    if isinstance(node, ast.Call):
+        return f"{text_of(node.func)}()"
+    return f"{text_of(node.value)}[]" if isinstance(node, ast.Subscript) else getattr(node, "id", "(...)")
 
 
 def module_named(path):
@@ -275,25 +300,6 @@ def is_record(value):
     if not issubclass(type(value), type) or all(inspect.getattr_static(value, name, MISSING) is MISSING for name in markers):
         return False
     return not any(type(member) in (types.FunctionType, property) for name, member in vars(value).items() if not name.startswith("_"))
-
-
-@functools.lru_cache(maxsize=None)
-def origin_of(package):
-    """Returns `portable` for the standard library, `python` for an installed package, `own`, or None if it is not found."""
-    if package in sys.modules:
-        known = vars(sys.modules[package])
-        path = known.get("__file__") or next(iter(known.get("__path__") or []), None)
-    else:
-        # For a name without dots, this imports nothing.
-        spec = importlib.util.find_spec(package) if package else None
-        if spec is None:
-            return None
-        path = spec.origin if spec.has_location else next(iter(spec.submodule_search_locations or []), None)
-    if path is None:
-        return "portable"
-    if {"site-packages", "dist-packages"} & set(path.split(os.sep)):
-        return "python"
-    return "portable" if os.path.realpath(path).startswith(os.path.realpath(sysconfig.get_path("stdlib")) + os.sep) else "own"
 
 
 def definition_of(code):

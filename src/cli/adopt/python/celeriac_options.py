@@ -4,7 +4,7 @@ import inspect
 import celery
 from kombu import Queue
 
-from celeriac_code import HOOKS, annotated_names, decorator_of, wrappers_of
+from celeriac_code import HOOKS, annotated_names, decorator_of, django_task_of, wrappers_of
 from celeriac_values import path_of, plain
 
 OPTIONS = """
@@ -43,9 +43,21 @@ def own_options(task, app):
         if errors:
             # Celery passes `throws` to isinstance(), so one class works too.
             options[name] = [error.__name__ for error in ([errors] if isinstance(errors, type) else errors)]
+    if django_queue_of(task):
+        options["queue"] = django_queue_of(task)
     retries = getattr(task, "retry_kwargs", None) or {}
     options.update({option: plain(retries[name]) for name, option in RETRY_KWARGS.items() if name in retries})
     return options
+
+
+def django_queue_of(task):
+    """Returns the queue that `enqueue()` of a Django task passes to Celery, or None."""
+    django_task = django_task_of(task)
+    if django_task is None:
+        return None
+    # django-tasks-celery 0.1.1 leaves the queue "default" to Celery's routes. django-tasks-fennel 0.1 passes it on.
+    is_routed = django_task.queue_name == "default" and not type(django_task).__module__.startswith("django_tasks_fennel")
+    return None if is_routed else django_task.queue_name
 
 
 def batch_of(task):

@@ -3,6 +3,7 @@ import collections.abc
 import datetime
 import decimal
 import enum
+import inspect
 import itertools
 import json
 import re
@@ -12,6 +13,11 @@ import typing
 import uuid
 
 from celeriac_values import plain
+
+if sys.version_info >= (3, 14):
+    import annotationlib
+else:
+    annotationlib = None
 
 SCALARS = [
     (bool, "boolean"), (str, "string"), ((int, float), "number"), ((bytes, bytearray), "Uint8Array"),
@@ -32,6 +38,24 @@ def literal(value):
     return "unknown" if isinstance(value, (dict, list)) else json.dumps(value)
 
 
+def signature_of(function):
+    """Returns a function's signature, without evaluating the lazy annotations of Python 3.14."""
+    return inspect.signature(function, **({"annotation_format": annotationlib.Format.STRING} if annotationlib else {}))
+
+
+def annotations_of(owner):
+    """Returns the annotations, of which some may be strings or forward references."""
+    if annotationlib is None:
+        return getattr(owner, "__annotations__", {})
+    # The first format resolves local names too, but fails on any error other than an undefined name.
+    for form in (annotationlib.Format.FORWARDREF, annotationlib.Format.STRING):
+        try:
+            return annotationlib.get_annotations(owner, format=form)
+        except Exception:
+            pass
+    return {}
+
+
 def hints_of(owner):
     """Resolves type hints. If one fails, such as a name imported under TYPE_CHECKING, the others are still returned."""
     try:
@@ -39,7 +63,7 @@ def hints_of(owner):
     except Exception:
         scope = vars(sys.modules.get(getattr(owner, "__module__", None), typing))
         hints = {}
-        for name, hint in getattr(owner, "__annotations__", {}).items():
+        for name, hint in annotations_of(owner).items():
             try:
                 hints.update(typing.get_type_hints(types.SimpleNamespace(__annotations__={name: hint}), scope))
             except Exception:
@@ -74,7 +98,8 @@ def typescript(hint, outer=(), models=None):
         return "unknown"
     if hasattr(origin, "__total__"):
         optional = getattr(origin, "__optional_keys__", ())
-        return object_type((name, name in optional, inner(each)) for name, each in hints_of(origin).items())
+        hints = {**dict.fromkeys(annotations_of(origin), typing.Any), **hints_of(origin)}
+        return object_type((name, name in optional, inner(each)) for name, each in hints.items())
     if hasattr(origin, "model_fields"):
         # Celery sends a model as pydantic's JSON, in which dates, decimals, UUIDs and bytes are strings.
         fields = object_type((name, not field.is_required(), inner(field.annotation)) for name, field in origin.model_fields.items())

@@ -6,10 +6,10 @@ import pickle
 import sys
 
 import django
-from celery import Celery, Task, group, shared_task
+from celery import Celery, Task, group, shared_task, signature
 from celery.utils.log import get_task_logger
 from django.conf import settings
-from django.db import transaction
+from django.db import models, transaction
 from django.utils.functional import SimpleLazyObject
 
 settings.configure(INSTALLED_APPS=["django.contrib.contenttypes", "django.contrib.auth"])
@@ -33,6 +33,13 @@ class Options:
 
 class Service:
     def run(self): load(1)
+
+
+class Item(models.Model):
+    class Meta: app_label = "auth"
+    def resolve(self): fetch(self.url)
+    @classmethod
+    def resolve_all(cls): fetch("all")
 
 
 def load(pk): return User.objects.get(pk=pk)
@@ -130,7 +137,33 @@ def far(url):
 def unpickle(data): pickle.loads(data)
 
 
+@app.task
+def method(pk):
+    item = Item.objects.filter(pk=pk).first()
+    item.full_clean()
+    item.resolve()
+
+@app.task
+def class_method(): Item.resolve_all()
+
+@app.task
+def inherited(pk): load(pk).email_user("hello")
+
+
+# Already split
+
+@app.task(bind=True)
+def replaced(self, pk): return self.replace(notify.s(load(pk).url))
+
+@app.task
+def chained(pk): (catches.s(pk) | signature("node.post")).delay()
+
+
 # Not read
+
+@app.task
+def each_handler():
+    for handler in HANDLERS.values(): handler.resolve()
 
 @app.task
 def deep(): outer()

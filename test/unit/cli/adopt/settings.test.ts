@@ -18,6 +18,28 @@ test('a Python object in a setting is left out and reported, and the other entri
   ]);
 });
 
+test('a route loses only the fields that celeriac does not accept, and a lost destination is a blocker', () => {
+  const findings: Finding[] = [];
+  const routes = {
+    notify: { queue: 'notify', rate_limit: '10/m', priority: 'high' },
+    'video.*': { queue: { name: 'video' }, exchange: 'media', exchange_type: 'topic' },
+    lazy: { queue: { __python__: 'shop.Lazy' }, priority: 3 },
+  };
+  expect(convertSettings({ task_routes: routes }, findings)).toEqual({
+    task_routes: {
+      notify: { queue: 'notify' },
+      'video.*': { queue: 'video', exchange: 'media' },
+      lazy: { priority: 3 },
+    },
+  });
+  expect(findings).toEqual([
+    { kind: 'route', subject: 'notify', details: ['rate_limit'] },
+    { kind: 'route', subject: 'notify', details: ['priority'] },
+    { kind: 'route', subject: 'video.*', details: ['exchange_type'] },
+    { kind: 'route', subject: 'lazy', details: ['queue'], isBlocker: true },
+  ]);
+});
+
 test('a deleted settings.json is a difference, even if the Python app has not changed', () => {
   const path = tempFolder();
   const adoption = adopt({ name: 'shop', celery: '5.6.3', settings: {}, tasks: [], needs: {}, findings: [] });
