@@ -1,12 +1,9 @@
 /** The state of a worker, reconstructed from its events. Counterpart: celery/events/state.py Worker, 5.6.3. */
+import { intervalIn, maxSilenceMs, UNKNOWN_INTERVAL } from './heartbeats.ts';
 import type { ReceivedEvent } from './receiver.ts';
 
 /** Number of recent heartbeats to keep. */
 const MAX_HEARTBEATS = 4;
-/** A worker is considered offline after this many heartbeat intervals without an event. */
-const EXPIRE_WINDOW = 2;
-/** Heartbeat interval in seconds that is assumed for a worker known only from task events. */
-const UNKNOWN_FREQUENCY = 60;
 
 /** A worker as a `ClusterState` knows it from its heartbeats. A nullable field is null until an event reports it. */
 export class MonitoredWorker {
@@ -15,7 +12,7 @@ export class MonitoredWorker {
   /** The id of the worker's main process on its host. */
   pid: number | null = null;
   /** Seconds between heartbeats. It is 60 until an event reports it. */
-  freq = UNKNOWN_FREQUENCY;
+  freq: number = UNKNOWN_INTERVAL;
   /** The logical (Lamport) clock value of the latest event. */
   clock = 0;
   /** Number of tasks that were running at the last heartbeat. */
@@ -41,7 +38,7 @@ export class MonitoredWorker {
   update(subject: string, event: ReceivedEvent): void {
     const { pid, freq, clock, active, processed, loadavg, sw_ident, sw_ver, sw_sys } = event;
     this.pid = numberOr(pid, this.pid);
-    this.freq = numberOr(freq, this.freq);
+    this.freq = intervalIn(freq) ?? this.freq;
     this.clock = clock;
     this.active = numberOr(active, this.active);
     this.processed = numberOr(processed, this.processed);
@@ -60,13 +57,13 @@ export class MonitoredWorker {
   }
 
   /**
-   * Returns false if the worker has gone offline, or its heartbeats are overdue.
+   * Returns false if the worker has gone offline, or has been silent for three heartbeat intervals and at least six seconds.
    *
    * @param now - the current time in Unix seconds.
    */
   isAlive(now: number = Date.now() / 1000): boolean {
     const last = this.heartbeats.at(-1);
-    return last !== undefined && now < last + this.freq * EXPIRE_WINDOW;
+    return last !== undefined && now < last + maxSilenceMs(this.freq) / 1000;
   }
 }
 

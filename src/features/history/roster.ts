@@ -45,6 +45,10 @@ export interface WorkerProcess {
   fromMs: number;
   /** When the process started according to its uptime, on the manager's clock. Null if it has never replied. */
   startedMs: number | null;
+  /** How long that reply took. The process may have started that much earlier. */
+  replyMs?: number;
+  /** How far its clock is ahead of the manager's. Absent if the difference is small or unknown. */
+  clockOffsetMs?: number | undefined;
   /** Time of its last event or reply, on the manager's clock. */
   lastSeenMs: number;
   /** The time by which it had left at the latest. Null while it is online. */

@@ -8,6 +8,7 @@ import { backlogOwner } from '../../broker/base/keys.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../app/app.ts';
 import { registeredNames } from '../../client/control/registered-names.ts';
+import { intervalIn, maxSilenceMs } from '../../events/heartbeats.ts';
 import type { EventHandler, EventReceiver } from '../../events/receiver.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -15,11 +16,8 @@ import { nearestName } from '../../util/values/nearest.ts';
 import { PACES } from '../command-budget.ts';
 import { coalesce, withTimeout } from './coalesced-inspect.ts';
 
-/**
- * A worker with no heartbeat for this long counts as offline. It is generous because Python's solo pool sends none
- * during a task.
- */
-const HEARTBEAT_TIMEOUT_SECONDS = 60;
+/** Python's solo pool sends no heartbeat during a task, and nothing else shows it here. So any worker gets this long. */
+const BUSY_MS = 60_000;
 const REPLY_TIMEOUT_SECONDS = 0.8;
 /**
  * Overall timeout of a broadcast to all workers. It is long because a broadcast takes ten Redis round trips, possibly
@@ -38,8 +36,8 @@ export class Workers {
   readonly #app: Celeriac;
   readonly #broker: RedisPort;
   #receiver: EventReceiver | undefined;
-  /** Time of the last heartbeat by node name, in Unix seconds. */
-  readonly #lastHeartbeat = new Map<string, number>();
+  /** The time at which each node's heartbeats are overdue, in Unix milliseconds. */
+  readonly #overdueAt = new Map<string, number>();
   /** Registered tasks and consumed queues by node name. */
   readonly #infoByNode = new Map<string, WorkerInfo>();
   #refreshedAt = -Infinity;
@@ -63,13 +61,14 @@ export class Workers {
    */
   start(observe: EventHandler): void {
     const onEvent: EventHandler = (event) => {
-      const { type, hostname, local_received: at } = event;
-      if (type !== 'worker-heartbeat' || !this.#lastHeartbeat.has(hostname)) this.#hasChanged = true;
+      const { type, hostname, freq, local_received: at } = event;
+      if (type !== 'worker-heartbeat' || !this.#overdueAt.has(hostname)) this.#hasChanged = true;
       // A worker that restarts under the same name may run new code. Forget its cached tasks and queues, so that they
       // are fetched again.
       if (type === 'worker-online' || type === 'worker-offline') this.#infoByNode.delete(hostname);
-      if (type === 'worker-online' || type === 'worker-heartbeat') this.#lastHeartbeat.set(hostname, at);
-      if (type === 'worker-offline') this.#lastHeartbeat.delete(hostname);
+      if (type === 'worker-online' || type === 'worker-heartbeat')
+        this.#overdueAt.set(hostname, at * 1000 + Math.max(BUSY_MS, maxSilenceMs(intervalIn(freq) ?? 0)));
+      if (type === 'worker-offline') this.#overdueAt.delete(hostname);
       observe(event);
     };
     this.#receiver = this.#app.events.receiver({ '*': onEvent }, { routingKey: 'worker.#' });
@@ -153,9 +152,8 @@ export class Workers {
   }
 
   async #liveNodes(): Promise<readonly string[]> {
-    const oldest = Date.now() / 1000 - HEARTBEAT_TIMEOUT_SECONDS;
-    for (const [name, at] of this.#lastHeartbeat) if (at < oldest) this.#lastHeartbeat.delete(name);
-    return [...new Set([...this.#lastHeartbeat.keys(), ...(await this.#nodesWithLease())])].sort();
+    for (const [name, atMs] of this.#overdueAt) if (atMs < Date.now()) this.#overdueAt.delete(name);
+    return [...new Set([...this.#overdueAt.keys(), ...(await this.#nodesWithLease())])].sort();
   }
 
   async #find(): Promise<readonly string[]> {

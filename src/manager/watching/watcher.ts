@@ -4,6 +4,7 @@
  * same.
  */
 import { randomUUID } from 'node:crypto';
+import { RedisLatency } from '../../events/heartbeats.ts';
 import type { EventReceiver, ReceivedEvent } from '../../events/receiver.ts';
 import { Roster, type WorkerProcess } from '../../features/history/roster.ts';
 import { HOLD_LOCK, RELEASE_LOCK } from '../../redis/scripting/lock.ts';
@@ -28,6 +29,8 @@ export interface WatcherPorts extends WatchPorts {
 
 const ROUND_SECONDS = 1;
 const REPLY_SECONDS = 1;
+/** With a slow Redis, replies get longer, but a round must end before the lock does. */
+const MAX_REPLY_SECONDS = 5;
 const LOCK_MS = 10_000;
 const RENEW_LOCK_MS = 3000;
 /** Interval at which the time of a worker's last sign of life is stored. Other changes are stored at once. */
@@ -42,6 +45,7 @@ export class Watcher {
   readonly #roster: Roster;
   readonly #checker: StateChecker;
   readonly #bound: BoundQueues;
+  readonly #latency = new RedisLatency();
   readonly #token = randomUUID();
   /** Null while another manager has the lock. */
   #tracker: WorkerTracker | null = null;
@@ -121,7 +125,7 @@ export class Watcher {
       [this.#tracker, this.#events] = [null, []];
       return;
     }
-    const tracker = (this.#tracker ??= new WorkerTracker(await this.#roster.read(), Date.now()));
+    const tracker = (this.#tracker ??= new WorkerTracker(await this.#roster.read(), Date.now(), this.#latency));
     const cached = this.#fleetBudget.allows(PACES.members) ? undefined : this.#fleet;
     let fleet = cached ?? (await this.#readFleet());
     // If Redis was unreachable or this process was stopped, the silence was not the workers'.
@@ -184,10 +188,13 @@ export class Watcher {
 
   async #identify(names: readonly string[]): Promise<Identity[]> {
     if (names.length === 0) return [];
-    const options = { reply: true, timeout: REPLY_SECONDS, destination: names, limit: names.length };
+    const askedAt = performance.now();
+    const timeout = Math.min(MAX_REPLY_SECONDS, REPLY_SECONDS + this.#latency.delayMs(Date.now()) / 1000);
+    const options = { reply: true, timeout, destination: names, limit: names.length };
     const identities: Identity[] = [];
     const callback = (reply: Readonly<Record<string, unknown>>): void => {
-      for (const [name, stats] of Object.entries(reply)) identities.push(...identityOf(name, stats));
+      for (const [name, stats] of Object.entries(reply))
+        identities.push(...identityOf(name, stats, performance.now() - askedAt));
     };
     await this.#ports.operations.broadcast('stats', {}, { ...options, callback });
     return identities;
@@ -207,6 +214,7 @@ export class Watcher {
   async #lock(): Promise<boolean> {
     const sentAt = performance.now();
     const isOurs = await HOLD_LOCK.run(this.#ports.operations.redis, this.#ports.keys.watcher, this.#token, LOCK_MS);
+    this.#latency.record(performance.now() - sentAt, Date.now());
     this.#lockedAt = isOurs ? sentAt : -Infinity;
     return isOurs;
   }
@@ -223,9 +231,17 @@ export class Watcher {
 }
 
 /** Reads a reply to `stats` that has just arrived. Any program can reply, so it is validated. */
-function identityOf(name: string, stats: unknown): Identity[] {
+function identityOf(name: string, stats: unknown, replyMs: number): Identity[] {
   const { pid, uptime, pool } = isObjectNotArray(stats) ? stats : {};
   if (!Number.isSafeInteger(pid) || typeof uptime !== 'number' || !(uptime >= 0 && uptime < 1e9)) return [];
   const isSolo = isObjectNotArray(pool) && /\bconcurrency\.solo\b/u.test(String(pool['implementation']));
-  return [{ name, pid: pid as number, startedMs: Math.round(Date.now() - uptime * 1000), isSolo }];
+  return [
+    {
+      name,
+      pid: pid as number,
+      startedMs: Math.round(Date.now() - uptime * 1000),
+      replyMs: Math.round(replyMs),
+      isSolo,
+    },
+  ];
 }

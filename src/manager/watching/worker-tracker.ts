@@ -8,41 +8,46 @@
  */
 import { randomUUID } from 'node:crypto';
 import { mayBeAlive } from '../../broker/places/members.ts';
+import { intervalIn, maxSilenceMs, RedisLatency } from '../../events/heartbeats.ts';
 import type { ReceivedEvent } from '../../events/receiver.ts';
 import { eventTimeMs } from '../../features/history/changes.ts';
 import { ROSTER_MAX_AGE_MS, type Departure, type WorkerProcess } from '../../features/history/roster.ts';
 import type { Fleet } from '../../operations/base/fleet.ts';
+import { ClockOffset } from './clock-offset.ts';
 
 /** Process details from a worker's reply to `stats`. */
 export interface Identity {
   readonly name: string;
   readonly pid: number;
   readonly startedMs: number;
+  /** How long the reply took. The process may have started that much earlier. */
+  readonly replyMs: number;
   readonly isSolo: boolean;
 }
 
 type Presence = Pick<Fleet, 'members' | 'mailboxes'>;
 
-/** A worker is asked for a reply after this much silence, or after three of its heartbeat intervals. */
-const MIN_OVERDUE_MS = 6000;
-/** It has left once it has been silent for twice as long, and has missed this many requests. */
+/** An overdue worker is asked for a reply. It has left once it has been silent for twice as long, and has missed this many. */
 const MIN_MISSES = 3;
 /** Interval at which a worker is asked that may have died long ago, or has not replied for a while. */
 const ASK_AGAIN_MS = 30_000;
-/** Two start times that differ by less are the same. The uptime has whole seconds, and a reply takes time. */
+/** Two start times that differ by less are the same. The uptime has whole seconds, and the replies' times are added. */
 const START_TOLERANCE_MS = 2000;
 const MAX_DEPARTED = 200;
 
 export class WorkerTracker {
   /** In the order in which they came online. */
   readonly processes: WorkerProcess[];
+  readonly #latency: RedisLatency;
+  readonly #clocks = new WeakMap<WorkerProcess, ClockOffset>();
   readonly #misses = new Map<WorkerProcess, number>();
   /** Time of the last request by node name, for the workers that are not online. */
   readonly #askedAt = new Map<string, number>();
   #listeningSinceMs: number;
 
-  constructor(processes: WorkerProcess[], nowMs: number) {
+  constructor(processes: WorkerProcess[], nowMs: number, latency = new RedisLatency()) {
     this.processes = processes;
+    this.#latency = latency;
     this.#listeningSinceMs = nowMs;
   }
 
@@ -59,7 +64,8 @@ export class WorkerTracker {
     for (const { type, hostname, pid } of events)
       if (type === 'worker-online' || this.#latest(hostname, pid)?.status !== 'online') names.add(hostname);
     for (const process of online)
-      if (!this.#isObserved(process) || nowMs - process.lastSeenMs > overdueMs(process)) names.add(process.name);
+      if (!this.#isObserved(process) || nowMs - process.lastSeenMs > this.#overdueMs(process, nowMs))
+        names.add(process.name);
     const onlineNames = new Set(online.map(({ name }) => name));
     for (const [name, atMs] of this.#askedAt) if (nowMs - atMs > ASK_AGAIN_MS) this.#askedAt.delete(name);
     for (const name of mailboxes) {
@@ -78,7 +84,8 @@ export class WorkerTracker {
       // A worker replies until the end of its shutdown.
       if (known?.status === 'stopped' && isSame(known, identity) !== false) continue;
       const process = this.#processOf(identity, isSame(known, identity) !== false, identity.startedMs - 1000);
-      Object.assign(process, { startedMs: process.startedMs ?? identity.startedMs, isSolo: identity.isSolo });
+      noteStart(process, identity);
+      process.isSolo = identity.isSolo;
       process.language ??= presence.members.some(({ node }) => node === identity.name) ? 'node' : 'python';
       this.#seen(process, nowMs);
     }
@@ -87,7 +94,7 @@ export class WorkerTracker {
       else if (process.status === 'silent' && this.#hasSuccessor(process)) process.status = 'lost';
       if (process.status === 'online') continue;
       const isExact = this.#isObserved(process) && process.heartbeatSeconds !== null;
-      process.leftByMs ??= isExact ? Math.min(nowMs, process.lastSeenMs + overdueMs(process)) : nowMs;
+      process.leftByMs ??= isExact ? Math.min(nowMs, process.lastSeenMs + this.#overdueMs(process, nowMs)) : nowMs;
     }
   }
 
@@ -115,7 +122,7 @@ export class WorkerTracker {
     const mayBeNew = isStart || (known !== undefined && (known.status !== 'online' || !this.#isObserved(known)));
     const isKnown = !mayBeNew || (isSame(known, identity) ?? (!isStart || Number(processed) > 0));
     const process = this.#processOf({ name, pid }, isKnown, isStart ? eventTimeMs(event) : null);
-    if (identity !== undefined) process.startedMs ??= identity.startedMs;
+    if (identity !== undefined) noteStart(process, identity);
     // A process that was known only from a reply had its start on the manager's clock.
     if (process.heartbeatSeconds === null && process.startedMs !== null) {
       process.fromMs = eventTimeMs(event) - (isStart ? 0 : atMs - process.startedMs + 1000);
@@ -123,10 +130,18 @@ export class WorkerTracker {
     }
     if (typeof software === 'string') process.language = software === 'celeriac' ? 'node' : 'python';
     // The event that the command `heartbeat` causes has no count, and promises no further events.
-    if (Number.isSafeInteger(active) && typeof freq === 'number' && freq > 0 && freq < 3600)
+    if (Number.isSafeInteger(active) && intervalIn(freq) !== null)
       Object.assign(process, { active, activeAtMs: eventTimeMs(event), heartbeatSeconds: freq });
+    this.#compareClocks(process, event);
     this.#seen(process, atMs);
     if (type === 'worker-offline') process.status = 'stopped';
+  }
+
+  #compareClocks(process: WorkerProcess, event: ReceivedEvent): void {
+    const offset = this.#clocks.get(process) ?? new ClockOffset();
+    this.#clocks.set(process, offset);
+    offset.record(event);
+    if (offset.ms !== null) process.clockOffsetMs = offset.ms === 0 ? undefined : offset.ms;
   }
 
   /** Returns the known process, or adds one. A process with the same pid cannot be running any longer. */
@@ -167,7 +182,7 @@ export class WorkerTracker {
 
   #departureOf(process: WorkerProcess, { members, mailboxes }: Presence, nowMs: number): Departure | null {
     const silenceMs = nowMs - Math.max(process.lastSeenMs, this.#listeningSinceMs);
-    if (silenceMs <= overdueMs(process)) return null;
+    if (silenceMs <= this.#overdueMs(process, nowMs)) return null;
     const misses = (this.#misses.get(process) ?? 0) + 1;
     this.#misses.set(process, misses);
     if (misses < MIN_MISSES) return null;
@@ -176,7 +191,7 @@ export class WorkerTracker {
     // A Python worker has no lease, even if a celeriac worker has the same name.
     const leases = process.language === 'python' ? [] : members.filter(({ node }) => node === process.name);
     if (leases.length > 0 && !hasSuccessor) return leases.some(mayBeAlive) ? null : 'lost';
-    if (silenceMs <= 2 * overdueMs(process)) return null;
+    if (silenceMs <= 2 * this.#overdueMs(process, nowMs)) return null;
     if (hasSuccessor || process.language !== 'python' || process.startedMs === null) return this.#unannounced(process);
     if (!mailboxes.includes(process.name)) return 'stopped';
     return process.isSolo ? 'silent' : 'lost';
@@ -185,6 +200,10 @@ export class WorkerTracker {
   /** Judges a process that has left without `worker-offline`, by whether that event would have been received. */
   #unannounced(process: WorkerProcess): Departure {
     return process.heartbeatSeconds !== null && this.#isObserved(process) ? 'lost' : 'gone';
+  }
+
+  #overdueMs({ heartbeatSeconds }: WorkerProcess, nowMs: number): number {
+    return maxSilenceMs(heartbeatSeconds ?? 0, this.#latency.delayMs(nowMs));
   }
 
   #isObserved({ lastSeenMs }: WorkerProcess): boolean {
@@ -200,12 +219,13 @@ export class WorkerTracker {
   }
 }
 
-function overdueMs({ heartbeatSeconds }: WorkerProcess): number {
-  return Math.max(MIN_OVERDUE_MS, 3000 * (heartbeatSeconds ?? 0));
+function noteStart(process: WorkerProcess, { startedMs, replyMs }: Identity): void {
+  if (process.startedMs === null) Object.assign(process, { startedMs, replyMs });
 }
 
 /** Compares the start times of a process and of a reply. Returns null if one of them is missing. */
 function isSame(process: WorkerProcess | undefined, identity: Identity | undefined): boolean | null {
   if (process?.startedMs == null || identity === undefined) return null;
-  return Math.abs(process.startedMs - identity.startedMs) < START_TOLERANCE_MS;
+  const laterMs = identity.startedMs - process.startedMs;
+  return Math.abs(laterMs) < START_TOLERANCE_MS + (laterMs > 0 ? identity.replyMs : (process.replyMs ?? 0));
 }

@@ -172,6 +172,8 @@ export class Gossip {
     // An event with this worker's name from another process is a peer's.
     if ((envelope.headers['hostname'] ?? hostname) === nodename && (event['pid'] ?? process.pid) === process.pid) {
       clock.forward();
+      // This worker's own event has made the same trip as those of its peers.
+      this.#peers.latency.record(Date.now() - Number(event['timestamp']) * 1000, Date.now());
       return;
     }
     clock.adjust(event['clock']);

@@ -27,10 +27,10 @@ const received = (uuid: string, fields: Record<string, unknown> = {}): ReceivedE
   event('task-received', { uuid, name: 'tasks.add', args: '(1,)', kwargs: '{}', parent_id: null, ...fields });
 
 describe('worker state from events', () => {
-  test('a worker is alive for two heartbeat intervals after its last event, or until worker-offline', () => {
+  test('a worker is alive for three heartbeat intervals after its last event, or until worker-offline', () => {
     const state = stateAfter([event('worker-online', { freq: 2, active: 1, loadavg: [1, 2, 3] })]);
     const worker = state.workers.get('w@h');
-    expect([worker?.isAlive(1003.9), worker?.isAlive(1004)]).toEqual([true, false]);
+    expect([worker?.isAlive(1005.9), worker?.isAlive(1006)]).toEqual([true, false]);
     state.event(event('worker-heartbeat', { freq: 5, local_received: 1010 }));
     // A requested heartbeat has fewer fields. The known values are kept.
     expect(worker).toMatchObject({ freq: 5, active: 1, loadavg: [1, 2, 3] });
@@ -39,9 +39,9 @@ describe('worker state from events', () => {
     expect([state.workers.size, worker?.isAlive(1010)]).toEqual([0, false]);
   });
 
-  test('a worker first seen in a task event counts as alive for two minutes', () => {
+  test('a worker first seen in a task event counts as alive for three minutes', () => {
     const worker = stateAfter([event('task-started', { uuid: 't' })]).workers.get('w@h');
-    expect([worker?.isAlive(1119), worker?.isAlive(1120)]).toEqual([true, false]);
+    expect([worker?.isAlive(1179), worker?.isAlive(1180)]).toEqual([true, false]);
   });
 
   test('onNodeJoin and onNodeLeave are called, and an unknown worker that goes offline triggers only onNodeLeave', () => {

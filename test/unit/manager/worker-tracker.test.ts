@@ -2,6 +2,7 @@ import { expect, test } from '@jest/globals';
 import type { Member } from '../../../src/broker/places/members.ts';
 import { countFinishedActive, departedWorkers } from '../../../src/operations/history/departed-workers.ts';
 import type { Past } from '../../../src/operations/base/past.ts';
+import { RedisLatency } from '../../../src/events/heartbeats.ts';
 import type { ReceivedEvent } from '../../../src/events/receiver.ts';
 import { senderOf, type WorkerProcess } from '../../../src/features/history/roster.ts';
 import { WorkerTracker } from '../../../src/manager/watching/worker-tracker.ts';
@@ -9,13 +10,25 @@ import { WorkerTracker } from '../../../src/manager/watching/worker-tracker.ts';
 /** Simulates one worker with pid 1, as in a container, and a manager that polls every second. */
 function world({ software = 'py-celery', isSolo = false, hasHeartbeats = true } = {}) {
   const state = { now: 100, startedAt: 90, isUp: true, mailboxes: ['w'], members: [] as Member[] };
-  let tracker = new WorkerTracker([], state.now * 1000);
+  /** In seconds: a round trip to Redis, the delay of a reply, and how far the worker's clock is ahead. */
+  const lag = { redis: 0, reply: 0, clock: 0 };
+  const latency = new RedisLatency();
+  let tracker = new WorkerTracker([], state.now * 1000, latency);
   const round = (...types: string[]): void => {
     const nowMs = (state.now += 1) * 1000;
     const fields = { hostname: 'w', pid: 1, freq: 2, active: 0, sw_ident: software, local_received: state.now };
-    const events = types.map((type) => ({ type, ...fields, timestamp: state.now }) as unknown as ReceivedEvent);
+    const events = types.map(
+      (type) => ({ type, ...fields, timestamp: state.now + lag.clock }) as unknown as ReceivedEvent,
+    );
     const isAsked = tracker.namesToAsk(events, state, nowMs).includes('w');
-    const identity = { name: 'w', pid: 1, startedMs: state.startedAt * 1000, isSolo };
+    const identity = {
+      name: 'w',
+      pid: 1,
+      startedMs: (state.startedAt + lag.reply) * 1000,
+      replyMs: lag.reply * 1000,
+      isSolo,
+    };
+    latency.record(lag.redis * 1000, nowMs);
     tracker.update(events, isAsked && state.isUp ? [identity] : [], state, nowMs);
   };
   const statusesAfter = (seconds: number): string[] => {
@@ -27,7 +40,7 @@ function world({ software = 'py-celery', isSolo = false, hasHeartbeats = true } 
     tracker = new WorkerTracker(structuredClone(tracker.processes), (state.now += downSeconds) * 1000);
   };
   expect(statusesAfter(20)).toEqual(['online']);
-  return { state, round, statusesAfter, restartManager, processes: () => tracker.processes };
+  return { state, lag, round, statusesAfter, restartManager, processes: () => tracker.processes };
 }
 
 const lease = (isAlive: boolean): Member[] => [{ node: 'w', liveness: isAlive ? 'alive' : 'dead' } as Member];
@@ -45,6 +58,50 @@ test.each([true, false])(
     }
   },
 );
+
+test('while Redis is slow, a worker may be silent for longer', () => {
+  const { state, lag, statusesAfter } = world();
+  [lag.redis, state.isUp] = [1, false];
+  expect([statusesAfter(30), statusesAfter(5)]).toEqual([['online'], ['lost']]);
+});
+
+test('a slow round trip delays the report of a death by at most half a minute', () => {
+  const { state, lag, statusesAfter } = world();
+  [lag.redis, state.isUp] = [9, false];
+  statusesAfter(1);
+  lag.redis = 0;
+  expect([statusesAfter(30), statusesAfter(4)]).toEqual([['online'], ['lost']]);
+});
+
+test('a late reply is not taken for a restart, although its uptime gives a later start', () => {
+  const { lag, round, statusesAfter } = world();
+  lag.reply = 4;
+  round('worker-online');
+  expect(statusesAfter(5)).toEqual(['online']);
+});
+
+test("a worker's clock offset is noted until it is corrected, and heartbeats that are briefly delayed show none", () => {
+  const { lag, statusesAfter, processes } = world();
+  const offsetAfter = (clock: number, seconds: number): number | undefined => {
+    lag.clock = clock;
+    statusesAfter(seconds);
+    return processes()[0]?.clockOffsetMs;
+  };
+  const steps = [
+    [-40, 9],
+    [0, 20],
+    [-300, 20],
+    [120, 20],
+    [0, 20],
+  ] as const;
+  expect(steps.map(([clock, seconds]) => offsetAfter(clock, seconds))).toEqual([
+    undefined,
+    undefined,
+    -300_000,
+    120_000,
+    undefined,
+  ]);
+});
 
 test('an unresponsive solo worker is marked silent rather than lost, and online when it replies', () => {
   const { state, statusesAfter } = world({ isSolo: true });
