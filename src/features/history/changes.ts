@@ -36,6 +36,7 @@ const MAX_SKEW_SECONDS = 60;
 
 const NAMES = {
   name: 'name',
+  celeriac_name: 'name',
   queue: 'queue',
   eta: 'eta',
   root_id: 'rootId',

@@ -140,7 +140,7 @@ export type Change = readonly [id: string, state: HistoryState, atMs: number, wo
 /**
  * Maximum number of state changes kept per task. If a task keeps retrying, the first and the most recent ones are kept.
  */
-const MAX_STEPS = 60;
+export const MAX_STEPS = 60;
 
 /** Time within which the events of different senders are assumed to overtake each other. */
 const MAX_DELAY_MS = 2000;

@@ -74,7 +74,9 @@ export async function createApi(
   const redis = hasJobs ? (await manager.parts()).store.redis : broker;
   const system = new System(manager.app, broker);
   const senders = new EventSenders(manager.app, enableEvents);
-  const conditions = new Health(manager.app, system, () => workersWithoutEvents(manager.app, senders));
+  const isPending = async (id: string): Promise<boolean> => (await manager.findJob(id))?.status === 'pending';
+  const jobs = hasJobs ? { store: (await manager.parts()).store, isPending } : null;
+  const conditions = new Health(manager.app, system, () => workersWithoutEvents(manager.app, senders), jobs);
   const context: ApiContext = {
     manager,
     hasJobs,

@@ -4,6 +4,7 @@ import { describeSchedule } from '../../beat/overview.ts';
 import { readReports } from '../../beat/reports.ts';
 import { mayBeAlive } from '../../broker/places/members.ts';
 import { RedisReplyError } from '../../errors.ts';
+import type { TaskRecord } from '../../features/history/record.ts';
 import type { TaskStatistics } from '../../features/history/statistics/task-statistics.ts';
 import { Fleet } from '../../operations/base/fleet.ts';
 import type { Past } from '../../operations/base/past.ts';
@@ -12,13 +13,16 @@ import { deriveConditions } from '../../operations/health/derive.ts';
 import { Onsets } from '../../operations/health/onsets.ts';
 import { readBacklogs, type Fronts } from '../../operations/health/reading/backlogs.ts';
 import { beatStoppedSince } from '../../operations/health/reading/beat-stop.ts';
+import { BlockedKeys } from '../../operations/health/reading/blocked-keys.ts';
 import { readBlockingRuns } from '../../operations/health/reading/blocking-runs.ts';
 import { runChecks } from '../../operations/health/reading/checks.ts';
+import { clocksOf, withCorrectedTimes } from '../../operations/health/reading/clocks.ts';
 import { dropsIn } from '../../operations/health/reading/drops.ts';
 import { fleetPortsOf } from '../../operations/health/reading/ports.ts';
 import { runsByName } from '../../operations/health/reading/runs.ts';
 import { readBroker, readResultServer } from '../../operations/health/reading/server.ts';
 import { StrandedChords } from '../../operations/health/reading/stranded-chords.ts';
+import { readUnseenJobs, type PendingJobs } from '../../operations/health/reading/unseen-jobs.ts';
 import type { HungChord, Symptoms } from '../../operations/health/symptoms.ts';
 import { THRESHOLDS } from '../../operations/health/thresholds.ts';
 import { departedWorkers, isRecentlyLost, type DepartedWorker } from '../../operations/history/departed-workers.ts';
@@ -50,6 +54,8 @@ export class Health {
   readonly #system: System;
   readonly #fronts: Fronts = new Map();
   readonly #stranded = new StrandedChords();
+  readonly #blockedKeys = new BlockedKeys();
+  readonly #jobs: PendingJobs | null;
   readonly #reading = new SingleFlight<Symptoms>();
   readonly #findWithoutEvents: () => Promise<string[]>;
   readonly #eventsBudget = new CommandBudget();
@@ -57,7 +63,9 @@ export class Health {
   #latest: Symptoms | undefined;
   #statistics: TaskStatistics | undefined;
 
-  constructor(app: Celeriac, system: System, findWithoutEvents: () => Promise<string[]>) {
+  /** @param jobs - null if the result backend cannot store jobs */
+  constructor(app: Celeriac, system: System, findWithoutEvents: () => Promise<string[]>, jobs: PendingJobs | null) {
+    this.#jobs = jobs;
     this.#app = app;
     this.#system = system;
     this.#findWithoutEvents = findWithoutEvents;
@@ -94,12 +102,13 @@ export class Health {
     const app = this.#app;
     const past = app.history.past();
     const deaths = past.then((known) => departedWorkers(known).filter(isRecentlyLost));
-    const drops = past.then((known) => dropsIn(known.tasks(), known.workers));
+    const records = past.then((known) => withCorrectedTimes(known.tasks(), known.workers));
+    const drops = records.then(async (all) => dropsIn(all, (await past).workers));
     const checks = {
       servers: () => this.#servers(),
       queues: async () => this.#queues(discovery, (await past.catch(() => null))?.workers ?? []),
-      tasks: async () => ({ drops: await drops, ...(await this.#tasks(await past)) }),
-      workers: async () => ({ deaths: await deaths }),
+      tasks: async () => ({ drops: await drops, ...(await this.#tasks(await past, await records)) }),
+      workers: async () => ({ deaths: await deaths, clocks: clocksOf((await past).workers) }),
       chords: async () => ({
         hungChords: await hungChords(app, await past, await deaths),
         strandedChords: await this.#stranded
@@ -158,17 +167,19 @@ export class Health {
     return { backlogs, absentWorkers, hasWorkers: hasLease || replies.size > 0 };
   }
 
-  async #tasks(past: Past): Promise<Partial<Symptoms>> {
+  async #tasks(past: Past, records: readonly TaskRecord[]): Promise<Partial<Symptoms>> {
     const { history } = this.#app;
     const { isRecording = false, sinceMs, hasEvents = false } = past.coverage ?? {};
     if (hasEvents && Date.now() - (this.#statistics?.toMs ?? 0) > STATISTICS_CACHE_MS)
       this.#statistics = await history.taskStatistics({ period: '6h', limit: 1000 });
-    const records = [...past.tasks()];
+    const ports = this.#system.fleetPorts();
     const tasks = runsByName(records, sinceMs ?? Infinity, this.#statistics?.rows ?? []);
     // Without a recording, a task that has ended still seems to run.
     return {
       isRecording,
-      blockingIds: isRecording ? await readBlockingRuns(this.#system.fleetPorts(), records).catch(unlessRefused) : [],
+      blockingIds: isRecording ? await readBlockingRuns(ports, records).catch(unlessRefused) : [],
+      blockingCalls: isRecording ? await this.#blockedKeys.read(ports, records).catch(unlessRefused) : [],
+      unseenJobs: hasEvents && this.#jobs !== null ? await readUnseenJobs(this.#jobs, past).catch(unlessRefused) : [],
       tasks: isRecording ? tasks : tasks.map((task) => ({ ...task, running: [] })),
     };
   }

@@ -27,6 +27,7 @@ export const CONDITION_KINDS = [
   'crashing-worker',
   'failing-worker',
   'no-events',
+  'wrong-clock',
   // The subject is a periodic task.
   'overdue-schedule',
   'failed-schedule',
@@ -38,6 +39,7 @@ export const CONDITION_KINDS = [
   // These have no subject.
   'no-workers',
   'no-beat',
+  'missing-results',
   'abandoned-tasks',
   'visibility-timeout',
   'dead-letters',

@@ -21,6 +21,11 @@ export interface Symptoms {
   /** The long runs behind which prefetched tasks of other types wait for a slot. */
   readonly blockingIds?: readonly string[];
   /** The oldest first. */
+  readonly blockingCalls?: readonly BlockingCall[];
+  /** The latest first. */
+  readonly unseenJobs?: readonly UnseenJob[];
+  readonly clocks?: readonly WorkerClock[];
+  /** The oldest first. */
   readonly drops?: readonly Drop[];
   readonly isRecording?: boolean;
   /** The latest first. */
@@ -108,6 +113,28 @@ export interface Run {
   readonly worker: string;
   readonly seconds?: number | undefined;
   readonly exception?: string | undefined;
+  /** When its call first retried, if the history has dropped the earlier attempts. */
+  readonly retriedSinceMs?: number | null;
+}
+
+/** A call that keeps retrying, while later tasks with its `keepOrder` key wait. */
+export interface BlockingCall {
+  readonly id: string;
+  readonly name: string;
+  readonly sinceMs: number;
+  readonly waiting: number;
+}
+
+/** A job whose end a worker has reported, and that is pending in the manager's result backend. */
+export interface UnseenJob {
+  readonly id: string;
+  readonly atMs: number;
+}
+
+export interface WorkerClock {
+  readonly name: string;
+  /** Positive if it is ahead of the manager's. */
+  readonly offsetMs: number;
 }
 
 /** A call that ended without a run. */

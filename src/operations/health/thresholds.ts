@@ -45,10 +45,17 @@ export const THRESHOLDS = {
   /** A task has slowed down if this share of its runs has, each by at least `minSlowdownSeconds`. */
   slowShare: 0.8,
   minSlowdownSeconds: 0.5,
-  /** A run hangs after this time, if that is also this multiple of the p95 of the runs that are known. */
+  /**
+   * A run hangs after this time, if that is also this multiple of the p95 of the runs that are known. A call that retries
+   * may block its `keepOrder` key for as long.
+   */
   hungMs: MINUTE_MS,
   hungFactor: 20,
 
+  /** A job's outcome is missing this long after its worker has reported it. */
+  resultMs: 15_000,
+  /** A worker's clock is wrong from this difference. Events that are only delayed differ by less. */
+  wrongClockMs: 30_000,
   /** A worker keeps dying from this many deaths within `staleMs`. */
   crashes: 3,
   /**

@@ -131,11 +131,13 @@ export class TaskEvents {
     this.#send(request, 'task-rejected', { requeue });
   }
 
-  revoked(type: TaskType, id: string, reason: RevokeReason, signum: number | null): void {
+  /** Differs from Celery: an expired task is named, because it may have had no `task-received`. */
+  revoked(type: TaskType, id: string, reason: RevokeReason, signum: number | null, name?: string): void {
     if (!this.isEnabled(type)) return;
     const fields = { terminated: reason === 'terminated', signum, expired: reason === 'expired' };
     const duplicate = reason === 'duplicate' && { celeriac_duplicate: true };
-    this.#events.send('task-revoked', { uuid: idToWrite(id), ...fields, ...duplicate });
+    const named = reason === 'expired' && { celeriac_name: name };
+    this.#events.send('task-revoked', { uuid: idToWrite(id), ...fields, ...duplicate, ...named });
   }
 
   /** Sends `task-failed` for an unregistered task, which has no per-task event option to check. */

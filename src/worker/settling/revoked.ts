@@ -28,7 +28,7 @@ export async function revoke(
   const { headers, type, body } = request;
   const { logger, events, followUps, features } = ports;
   logger.info(sentences.taskRevoked(request.name, request.id), request.logFields);
-  events.revoked(type, headers.id, reason, signum);
+  events.revoked(type, headers.id, reason, signum, headers.shadow ?? headers.task);
   const ignoreResult = request.ignoresResult;
   const exception = toWireException(new TaskRevokedError(reason));
   const { id, group: groupId, groupIndex, parentId } = headers;

@@ -104,7 +104,9 @@ test('a worker sends the same events, with the same fields, as the recorded Pyth
   // Beyond Celery's fields, `task-received` has the queue, and the time at which a celeriac worker sent a retry.
   const received = events.filter(({ type, eta }) => type === 'task-received' && eta === null);
   expect(new Set(received.map(({ queue }) => queue))).toEqual(new Set(['celery']));
-  const shared = events.map(({ queue: _queue, celeriac_sent_at: _sentAt, celeriac_eta: _eta, ...event }) => event);
+  const shared = events.map(
+    ({ queue: _queue, celeriac_sent_at: _sentAt, celeriac_eta: _eta, celeriac_name: _name, ...event }) => event,
+  );
   expect(byTask(shared)).toEqual(byTask(expected));
   // Monitors show the last event, so a task that waits for its next attempt must end up in state RETRY.
   const retried = events.filter(({ type }) => type === 'task-retried');

@@ -99,6 +99,7 @@ async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
       dropMs: 500,
       jitterShare: 0.2,
       hungMs: 20_000,
+      resultMs: 2000,
       chordScanMs: 0,
       chordCheckMs: 500,
     });
@@ -210,6 +211,44 @@ print(json.dumps(chord([echo.s(1), app.signature('new', task_id='part')], echo.s
     gate.open();
     const [, chord] = await shows(['dropped-task new', `hung-chord ${String(stranded)}`]);
     expect(chord?.summary).toContain('probably a call of new that old@h discarded');
+  });
+
+  scenario('a retry that blocks its keepOrder key is named until it is revoked, and a snooze is not', async (url) => {
+    const [{ shows }, app] = [await watch(url), appOf(url)];
+    const options = { bind: true, limits: { concurrency: 1, by: 'key', keepOrder: true }, maxRetries: null } as const;
+    app.task('change', options, (task, key: string, isFirst: boolean) => {
+      if (isFirst && key === 'snoozes') throw task.snooze(3600);
+      if (isFirst) throw task.retry({ exc: new RangeError('down'), countdown: 3600 });
+    });
+    await work(app);
+    await app.sendTask('change', { args: ['snoozes', true] });
+    await app.sendTask('change', { args: ['alone', true] });
+    const first = await app.sendTask('change', { args: ['stuck', true] });
+    await send(app, 'change', 2, { args: ['snoozes', false] });
+    const later = await send(app, 'change', 3, { args: ['stuck', false] });
+    const [blocked] = await shows(['retrying-task change']);
+    expect(blocked).toMatchObject({
+      summary: expect.stringContaining('in 1 call (RangeError), and 3 later tasks'),
+      counts: [{ ids: [first.id] }],
+    });
+    await first.revoke();
+    await Promise.all(later.map((result) => result.get({ timeout: 60 })));
+    await shows([]);
+  });
+
+  scenario('a manager with another result backend, a wrong clock, and a task that always expires', async (url) => {
+    const [{ api, shows }, app] = [await watch(url, { resultBackend: server.freshDb() }), appOf(url)];
+    app.task('late', () => 1);
+    await work(app);
+    const behind = 'data:text/javascript,{const{now}=Date;Date.now=()=>now()-300000}';
+    const args = ['-E', '-n', 'behind@h', '-P', 'async', '-Q', 'other', '--without-mingle'];
+    await startWorker({ broker: url }, { args, env: { NODE_OPTIONS: `--import=${behind}` } });
+    const job = (await api.ask(keyOf('root'), 'POST', '/jobs', { task_name: 'quick' })).body['job_id'];
+    const traffic = () => Promise.all([run(app, 'quick', 20), run(app, 'late', 1, { expires: new Date(0) })]);
+    const expected = ['dropped-task late', 'missing-results', 'wrong-clock behind@h'];
+    const [, missing, clock] = await shows(expected, traffic);
+    expect(missing?.counts).toMatchObject([{ ids: [job] }]);
+    expect(clock?.summary).toContain('about 300 s behind');
   });
 
   scenario('a worker that dies, and one that keeps dying', async (url) => {

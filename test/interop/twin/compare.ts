@@ -26,6 +26,7 @@ const OF_THE_RUN: Readonly<Record<string, 'gone' | 'there'>> = {
   celeriac_chord_body: 'gone',
   celeriac_sent_at: 'gone',
   celeriac_eta: 'gone',
+  celeriac_name: 'gone',
   runtime: 'there',
   traceback: 'there',
   expiration: 'there',

@@ -216,7 +216,7 @@ function maskedEvent(event: Record<string, unknown>): unknown {
   const fixed = ['type', 'name', 'args', 'kwargs', 'result', 'exception', 'retries', 'terminated', 'signum', 'expired'];
   return Object.fromEntries(
     Object.entries(event)
-      .filter(([name]) => name !== 'queue' && name !== 'celeriac_eta')
+      .filter(([name]) => name !== 'queue' && name !== 'celeriac_eta' && name !== 'celeriac_name')
       .toSorted(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, value]) => [
         name,

@@ -1,9 +1,10 @@
 import { expect, test } from '@jest/globals';
 import type { EntryOverview } from '../../../src/beat/overview.ts';
-import type { TaskRecord } from '../../../src/features/history/record.ts';
+import { applyChange, type TaskRecord } from '../../../src/features/history/record.ts';
 import type { WorkerProcess } from '../../../src/features/history/roster.ts';
 import { deriveConditions } from '../../../src/operations/health/derive.ts';
 import { beatStoppedSince } from '../../../src/operations/health/reading/beat-stop.ts';
+import { withCorrectedTimes } from '../../../src/operations/health/reading/clocks.ts';
 import { dropsIn } from '../../../src/operations/health/reading/drops.ts';
 import { runsByName } from '../../../src/operations/health/reading/runs.ts';
 import { similarQueue } from '../../../src/operations/health/reading/similar-queue.ts';
@@ -127,6 +128,26 @@ const stranded = (seconds: number) => ({
   strandedChords: unrun(1, DISCARDED, seconds).drops.map((drop) => ({ groupId: 'g', missing: 1, drop })),
 });
 const DEPLOY = { hasWorkers: false, absentWorkers: [{ status: 'stopped', lastSeenMs: ago(5) }] } as const;
+/** Returns the record of a call that has retried or snoozed twice a second. */
+function storm(seconds: number, { isSnooze = false, sentSeconds = seconds } = {}): TaskRecord {
+  let record = applyChange(undefined, ['a', 'RECEIVED', ago(sentSeconds), 'a@h', { name: 'pay' }]);
+  for (let retries = 1; retries <= 2 * seconds; retries += 1) {
+    const atMs = ago(seconds - retries / 2);
+    record = applyChange(record, ['a', 'STARTED', atMs, 'a@h'], atMs);
+    record = applyChange(record, ['a', 'RECEIVED', atMs, 'a@h', isSnooze ? {} : { retries }], atMs);
+    record = applyChange(record, ['a', 'RETRY', atMs, 'a@h', {}], atMs);
+  }
+  return record;
+}
+/** Returns a run that has started on the clock of its worker, and whose start was stored on that of Redis. */
+const started = (seconds: number, storedSeconds = seconds): TaskRecord =>
+  applyChange(undefined, ['a', 'STARTED', ago(seconds), 'a@h', { name: 'pay' }], ago(storedSeconds));
+const recorded = (record: TaskRecord, clockOffsetMs?: number) => {
+  const workers = [{ name: 'a@h', status: 'online', clockOffsetMs }] as WorkerProcess[];
+  return { tasks: runsByName(withCorrectedTimes([record], workers), 0, []) };
+};
+const BUSY = { tasks: task('.'.repeat(20)).tasks.flatMap((each) => Array.from({ length: 20 }, () => each)) };
+const BLOCKED = { blockingCalls: [{ id: '0', name: 'pay', sinceMs: ago(60), waiting: 30 }] };
 const EVICTS = { eviction: 'evicts', evictionPolicy: 'allkeys-lru' } as const;
 
 test.each<Case>([
@@ -167,6 +188,15 @@ test.each<Case>([
   ['brief retries', task(`${GOOD}RRRRRR`), ''],
   ['lasting retries', task(GOOD + 'R'.repeat(15)), 'warning retrying-task'],
   ['the usual retries', task('RR.'.repeat(30)), ''],
+  ['more retries than the history keeps', recorded(storm(40)), 'warning retrying-task'],
+  ['a brief storm after a long wait', recorded(storm(20, { sentSeconds: 3600 })), ''],
+  ['more snoozes than the history keeps', recorded(storm(40, { isSnooze: true })), ''],
+  ['a retry that blocks its key', { ...task(`R${GOOD}`), ...BLOCKED }, 'warning retrying-task'],
+  ['a long run on a right clock', recorded(started(1000)), 'info slow-task'],
+  ['a new run on a clock that is behind', recorded(started(1000, 5)), ''],
+  ['a long run on a clock that is behind', recorded(started(2000, 1000)), 'info slow-task'],
+  ["a new run while the manager's clock is ahead", recorded(started(1000), -995_000), ''],
+  ['a suspended job', recorded(Object.assign(started(1000), { reason: 'suspended' })), ''],
   ['a slowdown', task(GOOD + 'S'.repeat(20)), 'warning slow-task'],
   ['a slowdown by milliseconds', task(GOOD + 's'.repeat(20)), ''],
   ['mixed run times', task('..S'.repeat(10) + '.SS'.repeat(7)), ''],
@@ -197,6 +227,13 @@ test.each<Case>([
 
   ['calls that keep expiring', unrun(20, EXPIRED), 'critical dropped-task'],
   ['calls of which half expire', { ...unrun(20, EXPIRED), ...task(GOOD) }, 'warning dropped-task'],
+  [
+    'a task that expires beside busy ones',
+    { ...unrun(20, { ...EXPIRED, name: 'mail' }), ...BUSY },
+    'critical dropped-task',
+  ],
+  ['a few expiries of a busy task', { ...unrun(20, { ...EXPIRED, name: 'pay' }), ...BUSY }, ''],
+  ['unnamed calls that expire beside busy tasks', { ...unrun(20, EXPIRED), ...BUSY }, 'warning dropped-task'],
   ['calls that expire briefly', unrun(8, EXPIRED), ''],
   ['expiries that have ended', { ...unrun(20, EXPIRED, 90), ...task(GOOD) }, ''],
   ['one call that Python has discarded', unrun(1, DISCARDED), 'warning dropped-task'],
@@ -215,6 +252,15 @@ test.each<Case>([
   ['a death', { deaths: [death(10, false)] }, 'warning lost-worker'],
   ['a death long ago', { deaths: [death(3600, false)] }, 'info lost-worker'],
   ['repeated deaths', { deaths: [death(10), death(60), death(200)] }, 'critical crashing-worker'],
+
+  ['a clock that is seconds off', { clocks: [{ name: 'a@h', offsetMs: 25_000 }] }, ''],
+  [
+    'clocks that are minutes off',
+    { clocks: ['a', 'b'].map((name) => ({ name, offsetMs: -120_000 })) },
+    'warning wrong-clock',
+  ],
+  ['a job whose end is not stored', { unseenJobs: [{ id: 'a', atMs: ago(20) }] }, 'warning missing-results'],
+  ['such a job long ago', { unseenJobs: [{ id: 'a', atMs: ago(901) }] }, 'info missing-results'],
 
   ['a dead beat', schedule('stopped', 100, 200, 300), 'critical no-beat'],
   ['a restart of beat', stoppedFor(59), ''],

@@ -2,7 +2,7 @@
 import { Leases } from '../../../broker/leases/leases.ts';
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
-import { READ_PERMITS, READ_RETAINED } from './scripts.ts';
+import { COUNT_WAITING, READ_PERMITS, READ_RETAINED } from './scripts.ts';
 import { admissionKeys } from '../keys.ts';
 
 export interface PermitHolder {
@@ -30,7 +30,12 @@ export async function permitHolders(redis: RedisPort, keys: BrokerKeys): Promise
     const state = livenessOf(owner) === 'dead' ? 'reserved' : 'running';
     for (const { limitKey, taskId } of permits[i] ?? []) add(limitKey, { taskId, state });
   }
+  for (const [taskId, limitKey] of await retainedPermits(redis, keys)) add(limitKey, { taskId, state: 'reserved' });
+  return holders;
+}
 
+/** Returns the limit key of each permit that a `keepOrder` task keeps while it does not run, by task id. */
+export async function retainedPermits(redis: RedisPort, keys: BrokerKeys): Promise<Map<string, string>> {
   // A scan can return an entry twice.
   const retained = new Map<string, string>();
   let cursor = '0';
@@ -39,8 +44,12 @@ export async function permitHolders(redis: RedisPort, keys: BrokerKeys): Promise
     for (const { limitKey, taskId } of page.permits) retained.set(taskId, limitKey);
     cursor = page.cursor;
   } while (cursor !== '0');
-  for (const [taskId, limitKey] of retained) add(limitKey, { taskId, state: 'reserved' });
-  return holders;
+  return retained;
+}
+
+/** Returns the number of messages that wait for a limit key in a queue. */
+export function countWaiting(redis: RedisPort, keys: BrokerKeys, queue: string, limitKey: string): Promise<number> {
+  return COUNT_WAITING.run(redis, keys, queue, limitKey);
 }
 
 /** Maximum number of holders that a report lists for one limit key. */

@@ -257,6 +257,14 @@ export const INSPECT_LIMITS = defineScript({
   reply: reply.rows({ limitKey: reply.text, length: reply.integer }),
 });
 
+export const COUNT_WAITING = defineScript({
+  file: 'features/admission/limits/lua/count-waiting.lua',
+  call: (keys: BrokerKeys, queue: string, limitKey: string) => ({
+    keys: [keys.waitList(queue, limitKey), keys.waiting(queue)],
+  }),
+  reply: reply.integer,
+});
+
 export const READ_PERMITS = defineScript({
   file: 'features/admission/limits/lua/read-permits.lua',
   call: (keys: BrokerKeys, instance: string) => ({ keys: [admissionKeys.permits(keys, instance)] }),

@@ -1,5 +1,5 @@
 /** Collects the runs of each task type from the history. */
-import type { TaskRecord } from '../../../features/history/record.ts';
+import { MAX_STEPS, type TaskRecord } from '../../../features/history/record.ts';
 import type { TaskStatisticsRow } from '../../../features/history/statistics/task-statistics.ts';
 import { latestOutcomes } from '../latest-outcomes.ts';
 import type { Run, TaskSymptoms } from '../symptoms.ts';
@@ -38,13 +38,15 @@ export function runsByName(
     // A failure before the first start was not a run, as with a dead letter that has been requeued since.
     const start = steps.findIndex((step) => step.state === 'STARTED' && step.isDerived !== true);
     const isReported = (task.recordedAtMs ?? atMs) >= sinceMs && start !== -1;
-    if (state === 'STARTED') type.running.push({ id, sinceMs: atMs, worker: task.worker });
+    if (state === 'STARTED' && !isSuspended(task)) type.running.push({ id, sinceMs: atMs, worker: task.worker });
     if (task.parentId === undefined) type.arrivals.push(task.sentAtMs ?? steps[0]?.atMs ?? atMs);
+    const retriedSinceMs = isTrimmed(task) ? retryingSince(task) : null;
     for (const step of isReported ? steps.slice(start) : []) {
       const outcome = OUTCOMES[step.state];
       if (outcome === undefined) continue;
       const seconds = outcome === 'succeeded' ? task.runtime : undefined;
-      type.runs.push({ id, outcome, seconds, atMs: step.atMs, worker: step.worker, exception: step.exception });
+      const { atMs: endMs, worker, exception } = step;
+      type.runs.push({ id, outcome, seconds, atMs: endMs, worker, exception, retriedSinceMs });
     }
   }
   const rows = new Map(statistics.map((row) => [row.name, row]));
@@ -53,6 +55,25 @@ export function runsByName(
     type.arrivals.sort((a, b) => a - b);
     return { name, ...type, latest: latest.get(name) ?? null, usual: usualIn(rows.get(name), type.runs.length) };
   });
+}
+
+/** True for a job that waits in Redis for a step. It is STARTED, but does not run. */
+export const isSuspended = ({ reason }: TaskRecord): boolean => String(reason) === 'suspended';
+
+const isTrimmed = ({ steps }: TaskRecord): boolean => steps.length >= MAX_STEPS;
+
+/**
+ * Returns when a call first retried, or null if it has not. The history keeps only the first step and the latest ones,
+ * so the earlier retries are assumed to have had the pace of those that are kept.
+ */
+export function retryingSince(task: TaskRecord): number | null {
+  const { steps, retries = 0 } = task;
+  const kept = steps.filter(({ state }) => state === 'RETRY');
+  const [firstMs, lastMs = 0] = [kept[0]?.atMs, kept.at(-1)?.atMs];
+  if (firstMs === undefined) return null;
+  if (!isTrimmed(task) || retries <= kept.length || kept.length < 2) return firstMs;
+  const paceMs = (lastMs - firstMs) / (kept.length - 1);
+  return Math.min(firstMs, Math.max(steps[0]?.atMs ?? 0, Math.round(firstMs - (retries - kept.length) * paceMs)));
 }
 
 /** Prefers the period before, because the present one includes the runs that are to be judged. */

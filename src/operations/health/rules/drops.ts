@@ -9,6 +9,7 @@ const MAX_WORKERS = 5;
 
 const DEPLOY = 'deploy the task to all workers of its queue, or correct its name or route';
 const RESEND = 'the task runs there now. Send the calls again as new tasks, unless that is done';
+const NAMING = '. To see which task it is, set task_send_sent_event in the senders';
 const NEXT_STEPS: Readonly<Record<Drop['reason'], string>> = {
   expired: "compare their expiry with their wait in the queue, and the senders' clocks with the workers'",
   unregistered: `${DEPLOY}. Then requeue its dead letters`,
@@ -35,7 +36,9 @@ export function dropConditions({ drops = [], tasks = [], nowMs }: Symptoms): Con
     const isLasting = dropped.length >= THRESHOLDS.minRuns && last.atMs - first.atMs >= THRESHOLDS.dropMs;
     // A discarded call is lost, and no dead letter reports it. So a single one counts.
     const isLoss = dropped.some(({ reason }) => reason === 'discarded');
-    if (!isLoss && !(isLasting && share >= THRESHOLDS.minShare)) return [];
+    // Calls without a name may be all the calls of one type, however busy the others are.
+    const isUnnamed = name === null && goesOn(own, nowMs);
+    if (!isLoss && !isUnnamed && !(isLasting && share >= THRESHOLDS.minShare)) return [];
     const reason = isLoss ? 'discarded' : last.reason;
     const alike = own.filter((drop) => drop.reason === reason);
     const ids = alike.map(({ id }) => id);
@@ -45,12 +48,20 @@ export function dropConditions({ drops = [], tasks = [], nowMs }: Symptoms): Con
     const ranAtMs = new Map(runs.map(({ worker, atMs }) => [worker, atMs]));
     const isDeployed = isLoss && alike.every(({ worker, atMs }) => (ranAtMs.get(worker ?? '') ?? 0) > atMs);
     const severity = isDeployed ? 'info' : isLasting && share >= THRESHOLDS.criticalShare ? 'critical' : 'warning';
-    const next = isDeployed ? RESEND : NEXT_STEPS[reason];
+    const next = isDeployed ? RESEND : `${NEXT_STEPS[reason]}${name === null && reason === 'expired' ? NAMING : ''}`;
     return condition('dropped-task', severity, {
       ...{ cost: 'loses', subject: name, sinceMs: first.atMs, affected: own.length, counts: [calls], next },
       summary: `${ids.length > MAX_LINKED ? 'Over ' : ''}${calls.text}${name === null ? '' : ` of ${name}`} did not run, because ${cause}`,
     });
   });
+}
+
+/** True if the drops have lasted, and the next one is not overdue at their pace. */
+function goesOn(drops: readonly Drop[], nowMs: number): boolean {
+  const recent = recentOf(drops, nowMs);
+  const [firstMs = nowMs, lastMs = 0] = [recent[0]?.atMs, recent.at(-1)?.atMs];
+  if (recent.length < THRESHOLDS.minRuns || lastMs - firstMs < THRESHOLDS.dropMs) return false;
+  return nowMs - lastMs <= Math.max(THRESHOLDS.recentMs, (2 * (lastMs - firstMs)) / (recent.length - 1));
 }
 
 /** Names the workers that lack the task, the latest first. */

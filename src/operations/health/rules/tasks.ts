@@ -1,7 +1,7 @@
 /** The conditions of task types, from comparing their recent runs with the usual ones. A type gets at most one. */
 import { pluralize } from '../../../util/values/pluralize.ts';
-import { condition, extentOf, ranked, taskCount, type Condition } from '../condition.ts';
-import type { Run, Symptoms, TaskSymptoms, Usual } from '../symptoms.ts';
+import { condition, extentOf, ranked, sum, taskCount, type Condition } from '../condition.ts';
+import type { BlockingCall, Run, Symptoms, TaskSymptoms, Usual } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 import { blockingRuns, HUNG_REMEDY } from './slots.ts';
 
@@ -15,14 +15,22 @@ interface Compared extends TaskSymptoms {
 }
 
 export function taskConditions(system: Symptoms): Condition[] {
-  const { tasks = [], servers = [], nowMs } = system;
+  const { tasks = [], servers = [], blockingCalls = [], nowMs } = system;
   const blocking = blockingRuns(system);
   // A task that has returned seems to hang while its result cannot be stored.
   const isRefusing = servers.some(({ refusal }) => refusal !== null);
   const all = tasks.flatMap((symptoms) => {
     const task = compared(symptoms, nowMs);
     const hang = isRefusing ? null : hanging(task, symptoms.usual, blocking);
-    return failingWorker(task) ?? failing(task) ?? retrying(task) ?? hang ?? slow(task) ?? [];
+    return (
+      failingWorker(task) ??
+      failing(task) ??
+      blocksKey(task, blockingCalls) ??
+      retrying(task) ??
+      hang ??
+      slow(task) ??
+      []
+    );
   });
   // A broken worker fails several types.
   const bySubject = new Map<string, Condition>();
@@ -82,6 +90,22 @@ function failing(task: Compared): Condition | null {
     subject: task.name,
     summary: `Task ${task.name} fails ${howOften(task, 'failed', share)}`,
     next: 'remove the cause of its errors, and run the failed tasks again',
+  });
+}
+
+function blocksKey({ name, runs }: Compared, all: readonly BlockingCall[]): Condition | null {
+  const own = all.filter((call) => call.name === name);
+  if (own[0] === undefined) return null;
+  const ids = own.map(({ id }) => id);
+  const [calls, waiting] = [taskCount(pluralize(ids.length, 'call'), ids), sum(own.map((call) => call.waiting))];
+  const error = errorIn(
+    runs.filter(({ id }) => ids.includes(id)),
+    'retried',
+  );
+  return condition('retrying-task', 'warning', {
+    ...{ subject: name, sinceMs: own[0].sinceMs, affected: own.length + waiting, counts: [calls] },
+    summary: `Task ${name} is still retrying in ${calls.text}${error}, and ${pluralize(waiting, 'later task')} with the same keepOrder key cannot start`,
+    next: 'remove the cause of the error, or revoke the retrying call to let the later tasks go on without it',
   });
 }
 
@@ -186,7 +210,11 @@ function onset(
     if (excess > maxExcess) [maxExcess, first] = [excess, at];
   }
   const bad = runs.slice(first).filter(isBad);
-  return { sinceMs: runs[first]?.atMs ?? 0, affected: new Set(bad.map(({ id }) => id)).size };
+  const sinceMs = bad.reduce(
+    (earliest, run) => Math.min(earliest, (run.outcome === 'retried' ? run.retriedSinceMs : null) ?? earliest),
+    runs[first]?.atMs ?? 0,
+  );
+  return { sinceMs, affected: new Set(bad.map(({ id }) => id)).size };
 }
 
 function howOften({ recent, usual }: Compared, outcome: 'failed' | 'retried', share: number): string {

@@ -1,7 +1,7 @@
-/** The conditions of workers: deaths, the chords that they have broken, and missing events. */
+/** The conditions of workers: deaths, the chords that they have broken, wrong clocks, and missing events or results. */
 import { pluralize } from '../../../util/values/pluralize.ts';
 import { condition, extentOf, ranked, taskCount, type Condition, type Count } from '../condition.ts';
-import type { Death, HungChord, StrandedChord, Symptoms } from '../symptoms.ts';
+import type { Death, HungChord, StrandedChord, Symptoms, WorkerClock } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 
 const CHORD_REMEDY = 'revoke the lost parts, and send their whole chord again';
@@ -22,6 +22,8 @@ export function workerConditions(symptoms: Symptoms): Condition[] {
     ...chords.slice(0, THRESHOLDS.maxChords),
     ...moreChords(chords.slice(THRESHOLDS.maxChords)),
     ...stranded(strandedChords, nowMs),
+    ...wrongClocks(symptoms.clocks ?? []),
+    ...missingResults(symptoms),
     ...withoutEvents.map((subject) =>
       condition('no-events', 'info', {
         cost: 'surprises',
@@ -31,6 +33,35 @@ export function workerConditions(symptoms: Symptoms): Condition[] {
         fix: 'start it with -E, or the manager with --enable-events',
       }),
     ),
+  ];
+}
+
+function wrongClocks(clocks: readonly WorkerClock[]): Condition[] {
+  const wrong = clocks.filter(({ offsetMs }) => Math.abs(offsetMs) >= THRESHOLDS.wrongClockMs);
+  const [worst] = wrong.toSorted((a, b) => Math.abs(b.offsetMs) - Math.abs(a.offsetMs));
+  if (worst === undefined) return [];
+  const { name, offsetMs } = worst;
+  const others = wrong.length === 1 ? '' : `, and it differs on ${pluralize(wrong.length - 1, 'more worker')}`;
+  return [
+    condition('wrong-clock', 'warning', {
+      ...{ cost: 'surprises', subject: wrong.length === 1 ? name : null },
+      summary: `The clock of worker ${name} is about ${Math.abs(offsetMs) / 1000} s ${offsetMs > 0 ? 'ahead of' : 'behind'} the manager's${others}`,
+      next: 'synchronize the clocks of these machines. Until then, tasks may start or expire at the wrong time',
+    }),
+  ];
+}
+
+/** Once the settings agree, the earlier jobs stay pending. So the row remains as a note until those are cancelled. */
+function missingResults({ unseenJobs = [], nowMs }: Symptoms): Condition[] {
+  if (unseenJobs[0] === undefined) return [];
+  const ids = unseenJobs.map(({ id }) => id);
+  const jobs = taskCount(pluralize(ids.length, 'job'), ids);
+  return [
+    condition('missing-results', nowMs - unseenJobs[0].atMs > THRESHOLDS.staleMs ? 'info' : 'warning', {
+      ...{ cost: 'surprises', sinceMs: unseenJobs.at(-1)?.atMs ?? null, affected: ids.length, counts: [jobs] },
+      summary: `At least ${jobs.text} ended on a worker, but the manager's result backend has no outcome and shows the status pending`,
+      next: 'give the manager and the workers the same result_backend, including its database number. A Python task must also not ignore its result',
+    }),
   ];
 }
 

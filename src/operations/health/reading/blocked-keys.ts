@@ -1,0 +1,48 @@
+/** Finds the calls that keep retrying while later tasks with their `keepOrder` key wait. The queue shows nothing of it. */
+import { countWaiting, retainedPermits } from '../../../features/admission/limits/holders.ts';
+import type { TaskRecord } from '../../../features/history/record.ts';
+import type { FleetPorts } from '../../base/fleet.ts';
+import type { BlockingCall } from '../symptoms.ts';
+import { THRESHOLDS } from '../thresholds.ts';
+import { isSuspended, retryingSince } from './runs.ts';
+
+/** Each call costs one command. */
+const MAX_CALLS = 100;
+
+export class BlockedKeys {
+  /** The limit key by task id. A permit is retained only between two attempts, and the key stays blocked during one. */
+  #limitKeys: ReadonlyMap<string, string> = new Map();
+
+  /** Asks Redis only if a call has been retrying for long. */
+  async read({ redis, settings }: FleetPorts, tasks: readonly TaskRecord[]): Promise<BlockingCall[]> {
+    const nowMs = Date.now();
+    const suspects = tasks.flatMap((task) => {
+      const { id, name, queue, state, atMs } = task;
+      const isAttempt = state === 'STARTED' && this.#limitKeys.has(id) && nowMs - atMs < THRESHOLDS.hungMs;
+      if (name === undefined || queue === undefined || !(state === 'RETRY' || isAttempt) || isWaiting(task)) return [];
+      const sinceMs = retryingSince(task);
+      return sinceMs !== null && nowMs - sinceMs >= THRESHOLDS.hungMs ? [{ id, name, queue, sinceMs }] : [];
+    });
+    const retained = suspects.length === 0 ? new Map<string, string>() : await retainedPermits(redis, settings.keys);
+    const holders = suspects.flatMap((call) => {
+      const limitKey = retained.get(call.id) ?? this.#limitKeys.get(call.id);
+      return limitKey === undefined ? [] : [{ ...call, limitKey }];
+    });
+    this.#limitKeys = new Map(holders.map(({ id, limitKey }) => [id, limitKey]));
+    const counted = holders
+      .toSorted((a, b) => a.sinceMs - b.sinceMs)
+      .slice(0, MAX_CALLS)
+      .map(async (call) => ({ ...call, waiting: await countWaiting(redis, settings.keys, call.queue, call.limitKey) }));
+    return (await Promise.all(counted)).filter(({ waiting }) => waiting > 0);
+  }
+}
+
+/** True if the task waits on purpose. A snooze is reported like a retry, but does not count as one. */
+function isWaiting(task: TaskRecord): boolean {
+  const [before, last] = task.steps.filter(({ state }) => state === 'RECEIVED').slice(-2);
+  return (
+    isSuspended(task) ||
+    (task.retries ?? last?.retries ?? 0) === 0 ||
+    (last !== undefined && last.retries === before?.retries)
+  );
+}
