@@ -83,7 +83,9 @@ export class WorkerTracker {
       const known = this.#latest(identity.name, identity.pid);
       // A worker replies until the end of its shutdown.
       if (known?.status === 'stopped' && isSame(known, identity) !== false) continue;
-      const process = this.#processOf(identity, isSame(known, identity) !== false, identity.startedMs - 1000);
+      // A new process must sort after the known one, or each further reply would add another.
+      const fromMs = Math.max(identity.startedMs - 1000, (known?.fromMs ?? 0) + 1);
+      const process = this.#processOf(identity, isSame(known, identity) !== false, fromMs);
       noteStart(process, identity);
       process.isSolo = identity.isSolo;
       process.language ??= presence.members.some(({ node }) => node === identity.name) ? 'node' : 'python';

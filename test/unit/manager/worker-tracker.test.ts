@@ -73,6 +73,12 @@ test('a slow round trip delays the report of a death by at most half a minute', 
   expect([statusesAfter(30), statusesAfter(4)]).toEqual([['online'], ['lost']]);
 });
 
+test('replies with an earlier start than the known one add one process, and not one each', () => {
+  const { state, statusesAfter } = world({ hasHeartbeats: false });
+  state.startedAt -= 10;
+  expect(statusesAfter(60)).toEqual(['gone', 'online']);
+});
+
 test('a late reply is not taken for a restart, although its uptime gives a later start', () => {
   const { lag, round, statusesAfter } = world();
   lag.reply = 4;
