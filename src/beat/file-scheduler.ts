@@ -19,6 +19,7 @@ import { Crontab } from './schedules/crontab.ts';
 import { Interval } from './schedules/interval.ts';
 import type { Due, ScheduleContext } from './schedules/schedule.ts';
 import { EntrySender, RETRY_SECONDS } from './send.ts';
+import { refusePromise } from '../util/async/refuse-promise.ts';
 
 /** Default for the maximum sleep between ticks. Same as Celery's DEFAULT_MAX_INTERVAL. */
 const MAX_INTERVAL_SECONDS = 300;
@@ -145,7 +146,8 @@ export class FileScheduler implements Scheduler {
    */
   #checkDue({ entry: { name, schedule }, since }: PlannedEntry, now: number): Due {
     try {
-      const { isDue, nextSeconds } = afterChange(schedule, this.#changes.get(name)).isDue(since, now, this.#context);
+      const due = afterChange(schedule, this.#changes.get(name)).isDue(since, now, this.#context);
+      const { isDue, nextSeconds } = refusePromise(due, 'isDue');
       if (typeof nextSeconds === 'number' && !Number.isNaN(nextSeconds)) return { isDue, nextSeconds };
       throw new TypeError(`isDue gave ${String(nextSeconds)} for nextSeconds`);
     } catch (error) {

@@ -2,6 +2,7 @@
  * Stamps are named values that are sent with a task and its linked tasks. `stamped_headers` lists their names.
  * Counterparts: `_stamp_headers` and `_merge_dictionaries` of celery/canvas.py, 5.7.0.
  */
+import { refusePromise } from '../util/async/refuse-promise.ts';
 import { isPlainObject, listOf } from '../util/values/objects.ts';
 import type { WireOptions } from '../tasks/options/send-options.ts';
 
@@ -21,6 +22,7 @@ export function mergedStamps(given: Stamps, visitorStamps: Stamps | null, append
   const stamps: Stamps = { ...given };
   if (!('stamped_headers' in stamps)) stamps['stamped_headers'] = Object.keys(stamps);
   if (visitorStamps === null) return stamps;
+  refusePromise(visitorStamps, 'a method of the stamping visitor');
   mergeStamps(
     stamps,
     'stamped_headers' in visitorStamps

@@ -5,6 +5,7 @@
  *
  * Differs from Celery: a router must be a function. Import paths are not supported.
  */
+import { types } from 'node:util';
 import type { Route, Router } from '../config/entries.ts';
 import { camelCase } from '../config/table.ts';
 import { parseNumber } from '../config/env-values.ts';
@@ -13,6 +14,7 @@ import { globToRegExp } from '../util/values/glob.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { plainForm } from '../protocol/serializers/verbatim.ts';
+import { refusePromise } from '../util/async/refuse-promise.ts';
 
 interface Call {
   readonly args?: readonly unknown[];
@@ -78,7 +80,9 @@ export class Routes {
         call.kwargs ?? {},
         call as Readonly<Record<string, unknown>>,
       );
-      if (result !== null && result !== undefined) return readRoute(result, `the router for task "${name}"`);
+      if (result === null || result === undefined) continue;
+      const where = `the router for task "${name}"`;
+      return readRoute(refusePromise(result, where, ConfigError), where);
     }
     return undefined;
   }
@@ -111,6 +115,11 @@ function readRoutes(setting: unknown): Entry[] {
   // another list around it.
   const entries: unknown[] = Array.isArray(setting) && !isPair(setting[0]) ? setting : [setting];
   return entries.map((entry) => {
+    if (types.isAsyncFunction(entry)) {
+      throw new ConfigError(
+        "task_routes: a router cannot be async. Look up the queue before the call, and pass it as the call's option queue",
+      );
+    }
     if (typeof entry === 'function') return { router: entry as Router };
     if (typeof entry === 'string') {
       throw new ConfigError(`task_routes: give the router itself, not its name ${JSON.stringify(entry)}`);
@@ -152,6 +161,7 @@ function isPair(value: unknown): value is [string | RegExp, unknown] {
 }
 
 function readRoute(value: unknown, where: string): Route {
+  if (types.isPromise(value)) throw new ConfigError(`${where}: the route is a promise. Is an await missing?`);
   if (typeof value === 'string') return { queue: value.trim() };
   if (!isObjectNotArray(value)) {
     throw new ConfigError(

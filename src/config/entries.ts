@@ -31,7 +31,7 @@ export interface Route {
   readonly deliveryMode?: DeliveryMode;
 }
 
-/** A routing function in `task_routes`. Returns a queue name, a route, or null to let the next router decide. */
+/** A routing function in `task_routes`. Returns a queue name, a route, or null to let the next router decide. It cannot be async. */
 export type Router = (
   name: string,
   args: readonly unknown[],

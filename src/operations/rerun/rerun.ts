@@ -25,7 +25,7 @@ import { jobKeys } from '../../features/jobs/store/keys.ts';
 /** Options for rerunning a failed or lost task, including changes to its arguments. */
 export interface RerunOptions extends ArgumentChanges {
   /** Called with the task's name before anything is changed. Throw an error to cancel the rerun. */
-  readonly check?: ((taskName: string) => void) | undefined;
+  readonly check?: ((taskName: string) => void) | ((taskName: string) => Promise<void>) | undefined;
   /**
    * The task's value for each header in `celeriac_scope_headers`, or null for one that it did not have. Required if only
    * its result is stored. A task that is known to have another scope is refused.
@@ -51,7 +51,7 @@ const NOT_REQUEUED = 'its message could not be requeued. It may have just been r
 export async function rerun(ports: RerunPorts, taskId: string, options: RerunOptions): Promise<Rerun> {
   const prepare = async (): Promise<RerunPlan | RequeuePlan> => {
     const plan = await planRerun(ports, taskId, options);
-    options.check?.(plan.taskName);
+    await options.check?.(plan.taskName);
     return plan;
   };
   const { taskName, notes } = await (options.dryRun === true ? prepare() : prepareAndSend(ports, taskId, prepare));

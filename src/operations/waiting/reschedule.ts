@@ -19,7 +19,7 @@ export interface StartWaitingOptions {
   /** The task's queue. It shortens the search for its message. @defaultValue all queues */
   readonly queue?: string | undefined;
   /** Called with the task's name before anything changes. It may throw to refuse. */
-  readonly check?: ((taskName: string) => void) | undefined;
+  readonly check?: ((taskName: string) => void) | ((taskName: string) => Promise<void>) | undefined;
 }
 
 export interface StartReport {
@@ -66,7 +66,7 @@ export async function reschedule(
     if (found === null) return null;
     if (typeof found === 'string') throw refusal(found);
     const { message, text } = found;
-    options.check?.(message.taskName ?? '');
+    await options.check?.(message.taskName ?? '');
     const reason = await whyDiscarded(ports, message, eta);
     if (reason !== null) throw refusal(reason);
     if (eta === null && !(await startParked(redis, settings, message))) return null;

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { IllegalStateError } from '../../../errors.ts';
 import { globalSingleton } from '../../../util/values/global-singleton.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
+import { refusePromise } from '../../../util/async/refuse-promise.ts';
 
 type Id = string | number;
 
@@ -34,7 +35,9 @@ export class DoneItems<Item> {
 
   /** @throws IllegalStateError if the list has changed so that a resume could skip items. */
   constructor(saved: unknown, items: readonly Item[], idOf?: (item: Item, index: number) => Id) {
-    const ids = items.map(idOf ?? ((item, index) => ownId(item) ?? index));
+    const ids = items
+      .map(idOf ?? ((item, index) => ownId(item) ?? index))
+      .map((id) => refusePromise(id, 'processWithCheckpoints: idOf'));
     const fields = isObjectNotArray(saved) ? saved : {};
     this.#items = items;
     this.#ids = ids;
