@@ -8,7 +8,7 @@ import { endFailed, storeFinalFailure } from './end-failed.ts';
 import type { Failure } from './failure-value.ts';
 import { runHooksOrFail } from './hooks.ts';
 import type { SettlementPorts } from './ports.ts';
-import { reportFailure } from './log-outcome.ts';
+import { logFailure, reportFailure } from './log-outcome.ts';
 
 /** @param ending - the outcome that is passed to the task's hooks, such as `onFailure`. */
 export async function fail(
@@ -19,7 +19,11 @@ export async function fail(
 ): Promise<void> {
   if ('error' in ending) request.lateError = ending.error;
   await storeFinalFailure(request, failure, ports);
-  const isSettled = await runHooksOrFail(request, ending, ports);
-  if (!isSettled) await endFailed(request, request.type.acksOnFailure ? 'ack' : 'drop', failure.exception, ports);
+  // The error of a hook is stored instead of this one, so monitors get only that.
+  if (await runHooksOrFail(request, ending, ports)) {
+    logFailure(request, failure, ports);
+    return;
+  }
+  await endFailed(request, request.type.acksOnFailure ? 'ack' : 'drop', failure.exception, ports);
   reportFailure(request, failure, ports);
 }

@@ -19,13 +19,17 @@ export function reportSuccess(request: Request, outcome: SuccessOutcome, ports: 
     logger.info(sentences.taskSucceeded(request.name, request.id, outcome.runtimeSeconds, result), request.logFields);
 }
 
-export function reportFailure(
+export function reportFailure(request: Request, failure: Failure, ports: SettlementPorts): void {
+  ports.events.failed(request, exceptionRepr(failure.exception), failure.traceback);
+  logFailure(request, failure, ports);
+}
+
+export function logFailure(
   request: Request,
   { exception, traceback, isExpected }: Failure,
-  { logger, events }: SettlementPorts,
+  { logger }: SettlementPorts,
 ): void {
   const text = exceptionRepr(exception);
-  events.failed(request, text, traceback);
   if (isExpected) logger.info(sentences.taskFailedExpectedly(request.name, request.id, text), request.logFields);
   else
     logger.error(

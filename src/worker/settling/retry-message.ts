@@ -37,6 +37,10 @@ export async function sendRetry(
   const received = await verbatimArguments(request.delivery.decode());
   const { args, kwargs } = keepVerbatim(nextArguments(plan, body, type.definition.parameters), received);
   const current = keepVerbatim({ args: body.args, kwargs: body.kwargs }, received);
+  // In pool async, `current` has the handler's changes in place, which do not make a repr custom.
+  const forms = received === null || body.isRewritten ? [current] : [current, received];
+  const hidesArgs = forms.every((form) => isCustomRepr(headers.argsrepr, new Tuple(form.args), config));
+  const hidesKwargs = forms.every((form) => isCustomRepr(headers.kwargsrepr, form.kwargs, config));
   const { custom, ...next } = nextAttempt(plan, headers);
   // These stay even if the retry has headers of its own.
   const call =
@@ -44,8 +48,8 @@ export async function sendRetry(
   const message = buildTaskMessage({
     // Producers hide sensitive arguments from logs by setting their own `argsrepr` or `kwargsrepr`. Copy such a value,
     // because null would generate a new one that shows the real arguments.
-    argsrepr: isCustomRepr(headers.argsrepr, new Tuple(current.args), config) ? headers.argsrepr : null,
-    kwargsrepr: isCustomRepr(headers.kwargsrepr, current.kwargs, config) ? headers.kwargsrepr : null,
+    argsrepr: hidesArgs ? headers.argsrepr : null,
+    kwargsrepr: hidesKwargs ? headers.kwargsrepr : null,
     reprLevels: config.taskReprMaxlevels,
     ...(config.celeriacHideArguments ? HIDDEN_ARGUMENTS : {}),
     id: headers.id,
