@@ -184,7 +184,10 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
   /** Records the Retry that `request` throws, in case the handler catches it. */
   #recordRetry(request: () => Retry): Retry {
     try {
-      return request();
+      const retry = request();
+      // With `throw: false` the code goes on, but the next run must repeat the step or item.
+      if (this.#resumable?.steps.isNested === true) this.#resumable.steps.interrupt(retry);
+      return retry;
     } catch (thrown) {
       if (isRetry(thrown)) this.#run.steps.interrupt(thrown);
       throw thrown;

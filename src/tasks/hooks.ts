@@ -11,13 +11,14 @@
  * after Ignore, Reject, a revoke, the hard time limit or a lost process.
  *
  * An error in onSuccess or afterReturn is only logged, because the outcome is already stored. An error in onFailure or
- * onRetry fails the task with that error, skips the remaining hooks, and is passed to onFailure.
+ * onRetry fails the task with that error, skips the remaining hooks, and is passed to onFailure. `task.retry()` only ends its hook.
  * Differs from Celery: if that onFailure call throws too, the error is logged. In Celery it stops a worker with the
  * solo pool.
  */
 import { ConfigError } from '../errors.ts';
 import { type ErrorIdentity } from '../protocol/values/error-identity.ts';
 import { exceptionRepr, toWireException } from '../protocol/exceptions.ts';
+import { isRetryOfHook } from './context/asked-retry.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';
 import { inSavedAsyncContext, recordThrown, lastThrown } from './context/run-details.ts';
 import { describeError, isOneOf, tracebackOf, type ErrorKind } from './outcome/failure.ts';
@@ -125,6 +126,7 @@ export async function runEndHooks(
     try {
       await inSavedAsyncContext(context, () => runAsHook(context, () => runAsCurrent(context, call)));
     } catch (error) {
+      if (isRetryOfHook(error)) continue;
       if (LOGGED_ONLY.has(hook) && logsHookErrors) {
         const text = exceptionRepr(toWireException(error));
         const { id } = context.request;

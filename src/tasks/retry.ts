@@ -6,7 +6,10 @@
  */
 import { CircuitOpenError, EncodeError } from '../errors.ts';
 import { type TaskContext } from './context/context.ts';
+import { requestRetry } from './context/request-retry.ts';
 import { isOneOf } from './outcome/failure.ts';
+import type { RunOutcome } from './outcome/outcome.ts';
+import type { TaskRequest } from './outcome/request.ts';
 import { type ResolvedTaskOptions } from './options/table.ts';
 import { argumentsWithoutJob } from '../protocol/job-message.ts';
 import { acceptsJobKeyword, orderedNames, type Parameter } from './arguments/parameters.ts';
@@ -44,7 +47,8 @@ export function autoretry(context: TaskContext, options: ResolvedTaskOptions, er
       ? null
       : backoffSeconds({ factor, maximum, jitter: retryJitter }, context.request.retries);
   try {
-    return context.retry({ exc: error, countdown, maxRetries: context.maxRetriesOfCall, throw: false });
+    const asked = { exc: error, countdown, maxRetries: context.maxRetriesOfCall, throw: false };
+    return requestRetry(context.name, context, context.request, asked);
   } catch (thrown) {
     // Despite `throw: false`, `retry()` throws if no retries are left or the handler was called without a worker. It
     // then throws the original error, so return undefined and let the task fail with that.
@@ -88,6 +92,12 @@ export function nextArguments(
     };
   }
   return { args: args ?? request.args, kwargs: kwargs ?? request.kwargs };
+}
+
+/** Adds the request's current arguments to a retry outcome, so that the next attempt gets the handler's changes. */
+export function withArguments(outcome: RunOutcome, request: TaskRequest, parameters: readonly Parameter[]): RunOutcome {
+  if (outcome.kind !== 'retry' || isForwarder(request.task)) return outcome;
+  return { ...outcome, plan: { ...outcome.plan, ...nextArguments(outcome.plan, request, parameters) } };
 }
 
 /**

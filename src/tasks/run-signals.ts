@@ -14,6 +14,9 @@ import { isRetry } from './outcome/predicates.ts';
 
 const { taskPrerun, taskPostrun, taskSuccess, taskFailure, taskRetry, taskInternalError } = signals;
 
+/** The signals that report a run's outcome. */
+export const OUTCOME_SIGNALS = [taskPostrun, taskSuccess, taskFailure, taskRetry, taskInternalError] as const;
+
 /** Emits task_prerun. Returns undefined if the signal has no receivers. */
 export function emitPrerun(context: TaskContext): Promise<unknown> | undefined {
   if (!taskPrerun.isListened) return undefined;

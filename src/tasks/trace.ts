@@ -6,6 +6,7 @@
 import { type Args, type Kwargs } from './arguments/binding.ts';
 import { omitDefaults } from './arguments/defaults.ts';
 import { isPlainRevoke, revokedBy } from './context/abort-run.ts';
+import { pendingRetry, pendingRetryOr, warnIfRetryDropped } from './context/asked-retry.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';
 import { describeError, isAbort, isOneOf, tracebackOf } from './outcome/failure.ts';
 import { callThrough, type Middleware } from './context/middleware.ts';
@@ -20,7 +21,8 @@ import {
   sentReplacement,
   type Retry,
 } from './outcome/predicates.ts';
-import { autoretry, retryEncodeError } from './retry.ts';
+import { watchRequest, withRequestChanges } from './outcome/request-changes.ts';
+import { autoretry, retryEncodeError, withArguments } from './retry.ts';
 import { emitPrerun } from './run-signals.ts';
 import { type TaskDefinition } from './task.ts';
 import { instrumentRun, isInstrumented } from './tracing/instruments.ts';
@@ -48,6 +50,7 @@ export function runTask(
   args: Args,
   kwargs: Kwargs,
 ): Promise<RunOutcome> {
+  watchRequest(context.request);
   if (!isInstrumented()) return emitPrerunAndRun(definition, context, args, kwargs);
   return instrumentRun(context, () => emitPrerunAndRun(definition, context, args, kwargs));
 }
@@ -70,11 +73,14 @@ async function run(
   kwargs: Kwargs,
 ): Promise<RunOutcome> {
   const startedAt = performance.now();
+  const { args: givenArgs, kwargs: givenKwargs } = context.request;
   try {
     const returned = withMiddlewareStack(definition, context, () => bindAndRun(definition, context, args, kwargs));
     // Await only promises, so that a synchronous task avoids a trip through the microtask queue.
     const value = isThenable(returned) ? await returned : returned;
     if (context[RUN_HOOKS] !== undefined) await context[RUN_HOOKS].afterReturn();
+    const retry = pendingRetry(context);
+    if (retry !== undefined) throw retry;
     if (context.resources !== undefined) await commit(context, value);
     const writing = closeWrites(context);
     if (writing !== undefined) await writing;
@@ -83,13 +89,16 @@ async function run(
     const hooks = context[RUN_HOOKS];
     return withTrail(context, hooks === undefined ? outcome : { ...outcome, ...(await hooks.beforeOutcome(true)) });
   } catch (caught) {
-    const thrown = context[RUN_HOOKS] === undefined ? caught : await context[RUN_HOOKS].afterThrow(caught);
+    const error = pendingRetryOr(context, caught);
+    const thrown = context[RUN_HOOKS] === undefined ? error : await context[RUN_HOOKS].afterThrow(error);
     if (context.resources !== undefined) await context.resources.rollback(thrown);
     await closeWrites(context);
     const finalError = finalErrorOf(definition, context, thrown);
     recordThrown(context, finalError);
     const added = await context[RUN_HOOKS]?.beforeOutcome(false);
-    const outcome = outcomeOf(definition, context, finalError, secondsSince(startedAt));
+    let outcome = outcomeOf(definition, context, finalError, secondsSince(startedAt));
+    if (context.request.args !== givenArgs || context.request.kwargs !== givenKwargs)
+      outcome = withArguments(outcome, context.request, definition.parameters);
     return withTrail(context, outcome.kind === 'retry' ? { ...outcome, ...added } : outcome);
   }
 }
@@ -219,9 +228,12 @@ function retryOutcome({ parameters }: TaskDefinition, retry: Retry, runtimeSecon
   };
 }
 
-/** Adds the tasks that the run sent, if any, to the outcome. */
-function withTrail({ request }: TaskContext, outcome: RunOutcome): RunOutcome {
-  return request.children === undefined ? outcome : { ...outcome, children: request.children };
+/** Adds the tasks that the run sent and its changes to the request, if any, to the outcome. */
+function withTrail(context: TaskContext, outcome: RunOutcome): RunOutcome {
+  const { children } = context.request;
+  const whole = withRequestChanges(context, children === undefined ? outcome : { ...outcome, children });
+  warnIfRetryDropped(context, outcome.kind);
+  return whole;
 }
 
 function isThenable(value: unknown): value is PromiseLike<unknown> {

@@ -7,6 +7,8 @@ import type { KeyValue } from '../../backend/key-value.ts';
 import { ConfigError } from '../../errors.ts';
 import { dumps, loads } from '../../protocol/serializers/json.ts';
 import type { Args } from '../arguments/binding.ts';
+import { changedLinks } from '../outcome/request-changes.ts';
+import { pendingRetry } from './asked-retry.ts';
 import type { TaskContext } from './context.ts';
 import { scopedKey } from '../../protocol/scope.ts';
 import { headerConfigOf } from './passed-headers.ts';
@@ -58,6 +60,8 @@ export function cachedRun(
       context.logger.warn(`the cache ${cacheKey} could not be read`, { error });
     }
     const result: unknown = await run(context, bound);
+    // A later run that found this result would skip the retry, or continue the chain that this one has ended.
+    if (pendingRetry(context) !== undefined || changedLinks(context.request).length > 0) return result;
     try {
       await store?.set(cacheKey, dumps(result ?? null), ttl);
     } catch (error) {

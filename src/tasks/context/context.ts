@@ -9,9 +9,14 @@
  * The public class in app/context.ts extends this one with the members of the features. The core must not use those.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { types } from 'node:util';
 import { type KeyValue } from '../../backend/key-value.ts';
 import { IllegalStateError } from '../../errors.ts';
 import { type ResultTuple } from '../../protocol/result-meta.ts';
+import { EXCEPTION_STATES } from '../../protocol/states.ts';
+import { describeError } from '../outcome/failure.ts';
+import { noteRetry } from './asked-retry.ts';
+import { defineAttributes, TaskAttributes } from './attributes.ts';
 import { readRetryOptions, requestRetry, snoozeError, type RetryOptions } from './request-retry.ts';
 import { type Ignore, type Retry, type SnoozeOptions } from '../outcome/predicates.ts';
 import { type TaskRequest } from '../outcome/request.ts';
@@ -21,7 +26,7 @@ import { revokedBy } from './abort-run.ts';
 import { taskLogFields, type TaskLogger } from '../outcome/task-logger.ts';
 import { waitForPermit, type ThrottleOptions } from './throttle.ts';
 import { globalSingleton } from '../../util/values/global-singleton.ts';
-import { closeWrites, guardWrite, isLate } from './write-guard.ts';
+import { closeWrites, guardWrite, isInHook, isLate } from './write-guard.ts';
 
 export type { RetryOptions, TaskContext, TaskLogger };
 
@@ -78,7 +83,7 @@ export interface TaskIdentity {
     readonly defaultRetryDelay: number;
     readonly trail?: boolean;
     readonly job?: boolean;
-    readonly pauseOnProgress?: boolean | undefined;
+    readonly pauseOnProgress?: boolean;
   };
 }
 
@@ -90,7 +95,7 @@ export let partsOf: (context: CoreContext) => {
 };
 
 /** The members of `TaskContext` that need no feature. */
-export class CoreContext<App = unknown> {
+export class CoreContext<App = unknown> extends TaskAttributes {
   /** The id, arguments, retry count and headers of the call that is running. */
   readonly request: TaskRequest;
   /** The trace headers that identify this run's span, or undefined if tracing is off. @internal */
@@ -110,6 +115,7 @@ export class CoreContext<App = unknown> {
 
   static {
     partsOf = (context) => ({ task: context.#task, runtime: context.#runtime, raw: context.#raw });
+    defineAttributes(this.prototype, (context) => context.#task.options);
   }
 
   /**
@@ -123,6 +129,7 @@ export class CoreContext<App = unknown> {
     controller = new AbortController(),
     raw?: string,
   ) {
+    super();
     this.request = request;
     this.#task = task;
     this.#runtime = runtime;
@@ -276,7 +283,7 @@ export class CoreContext<App = unknown> {
    * Retries the task: `throw task.retry({ countdown: 5 })`. As in Celery, this method itself throws, so omitting
    * `throw` is harmless. The new message is sent after the handler has finished.
    *
-   * @returns the Retry error if `throw` is false.
+   * @returns the Retry error if `throw` is false. The run then ends with the retry even if the handler returns.
    * @throws Retry. If no retries are left, it throws `exc`, or MaxRetriesExceededError if there is no `exc`. If the
    * handler was called directly, it throws `exc`, or else Retry.
    */
@@ -284,7 +291,13 @@ export class CoreContext<App = unknown> {
     // oxlint-disable-next-line prefer-rest-params -- a rest parameter would make the compiler accept surplus arguments
     const read = readRetryOptions([options, arguments[1]], (message) => this.logger.warn(message));
     this.#maxRetriesOfCall = read.maxRetries ?? this.#maxRetriesOfCall;
-    return requestRetry(this.name, this.#task.options, this.request, read);
+    // The retry of a hook is dropped. It is not counted, because that error would replace the task's own.
+    const limit = isInHook(this) ? { maxRetries: Infinity } : {};
+    const retry = requestRetry(this.name, this, this.request, { ...read, ...limit, throw: false });
+    const throws = read.throw === undefined || read.throw;
+    noteRetry(this, retry, !throws);
+    if (throws) throw retry;
+    return retry;
   }
 
   /**
@@ -294,7 +307,9 @@ export class CoreContext<App = unknown> {
    * @throws Retry, or TypeError if `seconds` is not a finite number.
    */
   snooze(seconds: number, options: SnoozeOptions = {}): Retry {
-    throw snoozeError(this.request, seconds, options, (message) => this.logger.warn(message));
+    const retry = snoozeError(this.request, seconds, options, (message) => this.logger.warn(message));
+    noteRetry(this, retry, false);
+    throw retry;
   }
 
   /**
@@ -339,7 +354,7 @@ export class CoreContext<App = unknown> {
    * the run has ended, only its hooks can change its state.
    *
    * @param update.state - the state name, such as `PROGRESS`.
-   * @param update.meta - the data stored as the result. Null by default.
+   * @param update.meta - the data stored as the result, which is an error for FAILURE, RETRY and REVOKED. Null by default.
    */
   async updateState(update: {
     readonly state: string;
@@ -354,7 +369,7 @@ export class CoreContext<App = unknown> {
     if (this.endedBy !== undefined) throw this.endedBy;
     const { request } = this;
     const taskId = update.taskId ?? request.id;
-    const meta = update.meta ?? null;
+    const meta = storedMeta(update.state, update.meta);
     const write = (): Promise<void> => this.#runtime.updateState(request, taskId, update.state, meta);
     if (taskId !== request.id) return write();
     // Invalid data is an error even if the write is dropped.
@@ -382,6 +397,13 @@ export class CoreContext<App = unknown> {
   async sendEvent(type: string, fields: Readonly<Record<string, unknown>> = {}): Promise<void> {
     await this.#runtime.sendEvent(type, { uuid: this.request.id, ...fields });
   }
+}
+
+/** Converts an error for the states that store one. Celery: Backend.encode_result, 5.7.0. */
+function storedMeta(state: string, meta: unknown): unknown {
+  if (!EXCEPTION_STATES.has(state) || !(meta instanceof Error || types.isNativeError(meta))) return meta ?? null;
+  const { excType, excArgs, excModule } = describeError(meta);
+  return { exc_type: excType, exc_message: excArgs, exc_module: excModule };
 }
 
 // oxlint-disable-next-line typescript/no-unsafe-class-instance-assignment -- only tests of the core run without features

@@ -84,7 +84,7 @@ export function requestRetry(
   options: RetryOptions,
 ): Retry {
   const { exc, countdown, eta, maxRetries, args, kwargs, throw: throws = true, ...message } = options;
-  checkDelay(taskName, countdown, eta);
+  checkDelay(taskName, countdown ?? own.defaultRetryDelay, eta);
   const hasCause = exc !== undefined && exc !== null;
   const retries = request.retries + 1;
   const retryLimit = maxRetries ?? own.maxRetries;

@@ -22,6 +22,8 @@ interface Trail extends Traced {
   readonly children?: readonly ResultTuple[];
   /** The hash of the call, if the run has used steps or a checkpoint. @internal */
   readonly call?: string;
+  /** What task code has changed in its request, encoded. Omitted if it has changed nothing. @internal */
+  readonly requestChanges?: string;
 }
 
 /** The handler returned. */

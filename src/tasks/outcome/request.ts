@@ -46,12 +46,12 @@ export interface TaskRequest {
   readonly groupIndex: number | null;
   /** The body of the chord, if this task is in a chord's header. */
   readonly chord: RequestSignature | null;
-  /** The remaining tasks of the chain in reverse order: the last element runs next. */
-  readonly chain: readonly RequestSignature[] | null;
-  /** The signatures to call with the task's result. */
-  readonly callbacks: readonly RequestSignature[] | null;
-  /** The signatures to call if the task fails. */
-  readonly errbacks: readonly RequestSignature[] | null;
+  /** The remaining tasks of the chain in reverse order: the last element runs next. Set it to null to end the chain. */
+  chain: readonly RequestSignature[] | null;
+  /** The signatures to call with the task's result. Set it to null to drop them. */
+  callbacks: readonly RequestSignature[] | null;
+  /** The signatures to call if the task fails. Set it to null to drop them. */
+  errbacks: readonly RequestSignature[] | null;
   /** An alternative name for the task in events and logs. */
   readonly shadow: string | null;
   /** The message's hard time limit in seconds. If it is null, the task's or the worker's limit applies. */

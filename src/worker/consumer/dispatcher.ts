@@ -10,6 +10,7 @@ import { plainRevoke } from '../../tasks/context/abort-run.ts';
 import { needsEndCallbacks } from '../../tasks/hooks.ts';
 import type { Outcome } from '../../tasks/outcome/outcome.ts';
 import type { Pool } from '../pool/base/pool.ts';
+import { applyRequestChanges } from '../request/apply-changes.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerState } from '../request/state.ts';
 import type { CrashIsolation } from '../gates/crash-isolation.ts';
@@ -356,6 +357,7 @@ export class Dispatcher {
   #settle(request: Request, rawOutcome: Outcome): Promise<void> {
     const { observer, stages } = this.#options;
     const outcome = finalOutcome(request, rawOutcome, this.#options);
+    applyRequestChanges(request, outcome);
     observer?.ended(request, outcome);
     return stages.settlement.settle(request, outcome);
   }

@@ -9,6 +9,7 @@ import { ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { acceptSet, contentTypeOf, isAccepted } from '../../protocol/serializers/serializers.ts';
 import { annotated, misspelledAnnotations } from '../../tasks/annotations.ts';
+import { withSettings } from '../../tasks/options/with-settings.ts';
 import { parseMemory } from '../../tasks/options/resource-limits.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import type { TaskRegistry } from '../../tasks/registry.ts';
@@ -63,31 +64,38 @@ export function compileTaskTypes(
   );
   for (const { name, nearest } of misspelledAnnotations(config.taskAnnotations, [...types.keys()]))
     logger.warn(`task_annotations names "${name}", which is not a task of this worker. Did you mean "${nearest}"?`);
+  hintAtUnusedBackoff(types, logger);
   return types;
+}
+
+function hintAtUnusedBackoff(types: ReadonlyMap<string, TaskType>, logger: Logger): void {
+  const names = [...types].flatMap(([name, { definition }]) => {
+    const { retryBackoff, autoretryFor } = definition.options;
+    return Boolean(retryBackoff) && autoretryFor.length === 0 && !name.startsWith('celery.') ? [`"${name}"`] : [];
+  });
+  if (names.length === 0) return;
+  logger.warn(
+    `retryBackoff has no effect without autoretryFor, in ${names.join(', ')}. ` +
+      'List the errors to retry in autoretryFor, or pass a countdown to task.retry()',
+  );
 }
 
 /** @throws ConfigError if `task_annotations` sets invalid options for the task. */
 export function compileTaskType(registered: TaskDefinition, config: Config, table?: OptionTable): TaskType {
   const definition = annotated(registered, config.taskAnnotations, table);
   const { options } = definition;
-  const acksLate = options.acksLate ?? (options.job === true || config.taskAcksLate);
+  const effective = withSettings(options, config);
   const { taskAcksOnFailureOrTimeout: acksDefault } = config;
   return {
     definition,
-    acksLate,
+    ...effective,
     acksOnFailure: options.acksOnFailureOrTimeout ?? config.taskAcksOnFailure ?? acksDefault,
     acksOnTimeout: options.acksOnFailureOrTimeout ?? config.taskAcksOnTimeout ?? acksDefault,
     rejectOnWorkerLost: options.rejectOnWorkerLost ?? config.taskRejectOnWorkerLost ?? false,
     retryOnWorkerLost: options.retryOnWorkerLost ?? config.taskRetryOnWorkerLost,
     deadLetterQueue: options.deadLetterQueue === undefined ? config.taskDeadLetterQueue : options.deadLetterQueue,
-    deduplicates: acksLate && config.workerDeduplicateSuccessfulTasks,
-    timeLimit: options.timeLimit ?? config.taskTimeLimit,
-    softTimeLimit: options.softTimeLimit ?? config.taskSoftTimeLimit,
+    deduplicates: effective.acksLate && config.workerDeduplicateSuccessfulTasks,
     memoryMebibytes: options.resourceLimits?.memory === undefined ? null : parseMemory(options.resourceLimits.memory),
-    rateLimit: options.rateLimit === undefined ? config.taskDefaultRateLimit : options.rateLimit,
-    ignoreResult: options.ignoreResult ?? config.taskIgnoreResult,
-    storeErrorsEvenIfIgnored: options.storeErrorsEvenIfIgnored ?? config.taskStoreErrorsEvenIfIgnored,
-    trackStarted: options.trackStarted ?? config.taskTrackStarted,
     resultExtended: config.resultExtended,
     resultreprMaxsize: options.resultreprMaxsize,
     sendsEvents: options.sendEvents ?? true,

@@ -17,6 +17,7 @@ import { isCustomLogger, type CustomLogger } from '../../../log/custom-logger.ts
 import { onBackgroundError } from '../../../redis/base/background-errors.ts';
 import { signals } from '../../../signals/signals.ts';
 import { findCurrentTask } from '../../../tasks/context/context.ts';
+import { OUTCOME_SIGNALS } from '../../../tasks/run-signals.ts';
 import { flushTelemetry } from '../../../tasks/tracing/flush.ts';
 import { currentLogFields } from '../../request/log-fields.ts';
 import { ChildLogger } from './child-logger.ts';
@@ -141,7 +142,8 @@ async function start(given: ChildInit, { openApp, features }: Composition): Prom
         if (reason !== null) retire(reason);
       },
     });
-    send({ kind: FRAME.ready, seq: slots, head: '', body: '' });
+    const listened = OUTCOME_SIGNALS.filter((signal) => signal.isListened).map((signal) => signal.name);
+    send({ kind: FRAME.ready, seq: slots, head: '', body: listened.join() });
     retireIfSignalled();
     if (port.isThread) enforceMemoryLimit(workerData as ThreadData);
   } catch (error) {

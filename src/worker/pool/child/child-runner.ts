@@ -18,7 +18,7 @@ import { dumps, loads } from '../../../protocol/serializers/json.ts';
 import { acceptSet } from '../../../protocol/serializers/serializers.ts';
 import { readWholeMessage, type WholeMessage as Message } from '../../../protocol/read-message.ts';
 import { warnIfEmptied } from '../../../protocol/values/emptied.ts';
-import { isForwarder, loadsCall } from '../../../protocol/forwarding.ts';
+import { loadsCall } from '../../../protocol/forwarding.ts';
 import { readTaskBody } from '../../../protocol/task-message.ts';
 import { annotated } from '../../../tasks/annotations.ts';
 import { abortRun } from '../../../tasks/context/abort-run.ts';
@@ -27,7 +27,7 @@ import { describeError, tracebackOf } from '../../../tasks/outcome/failure.ts';
 import { keepThrown, runEndHooks, type Ending } from '../../../tasks/hooks.ts';
 import type { RunOutcome } from '../../../tasks/outcome/outcome.ts';
 import type { TaskRequest } from '../../../tasks/outcome/request.ts';
-import { nextArguments } from '../../../tasks/retry.ts';
+import { withArguments } from '../../../tasks/retry.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import { runTask } from '../../../tasks/trace.ts';
 import { taskRequestOf } from '../../request/task-request.ts';
@@ -139,7 +139,8 @@ export class ChildRunner {
       if (soft !== undefined) watchSoftLimit(run, soft);
       await this.#options.flushed();
       outcome = await asyncContext.runInAsyncScope(runTask, null, run.definition, run.context, args, kwargs);
-      outcome = withArguments(outcome, run.context.request, run.definition);
+      // The worker has only the original arguments, without the handler's changes in place.
+      outcome = withArguments(outcome, run.context.request, run.definition.parameters);
     } catch (error) {
       // The handler never ran: the message could not be decoded, or its task is not registered in this child.
       outcome = {
@@ -220,15 +221,6 @@ export class ChildRunner {
     for (const [seq, { context }] of this.#runs.entries()) if (context.request === request) return seq;
     return 0;
   }
-}
-
-/**
- * Adds the current arguments to a retry outcome. The next attempt must see any changes that the handler made to them,
- * and the worker only has the originals.
- */
-function withArguments(outcome: RunOutcome, request: TaskRequest, { parameters }: TaskDefinition): RunOutcome {
-  if (outcome.kind !== 'retry' || isForwarder(request.task)) return outcome;
-  return { ...outcome, plan: { ...outcome.plan, ...nextArguments(outcome.plan, request, parameters) } };
 }
 
 function adoptedBy(message: Message, { headers, body }: Adopted): Message {

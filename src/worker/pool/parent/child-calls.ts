@@ -20,7 +20,7 @@ import type { Call, CallReply } from '../wire/messages.ts';
 export interface ChildCallsOptions {
   readonly runtime: TaskRuntime;
   readonly logger: Logger;
-  /** Returns the request for a run's sequence number, or undefined if the run has finished. */
+  /** Returns the request for a run's sequence number, or undefined if the run can no longer store a state. */
   readonly requestOf: (run: number) => TaskRequest | undefined;
 }
 

@@ -23,6 +23,7 @@ import { deferred } from '../../../util/async/deferred.ts';
 import { signalNumber } from '../../../util/system/process-signals.ts';
 import type { Request } from '../../request/request.ts';
 import { ChildCalls } from './child-calls.ts';
+import { ChildReceivers } from './child-receivers.ts';
 import { enabledLevels } from '../child/child-logger.ts';
 import { abortReasonOf } from '../child/child-runner.ts';
 import type { Child } from './child.ts';
@@ -83,6 +84,7 @@ export class ChildPool implements Pool {
   readonly #calls: ChildCalls;
   readonly #limits: RunLimits;
   readonly #slots: ChildSlots;
+  readonly #receivers = new ChildReceivers();
   readonly #runs = new TransientMap<number, Run>();
   readonly #runOf = new WeakMap<Request, Run>();
   #lastSeq = 0;
@@ -104,7 +106,10 @@ export class ChildPool implements Pool {
       logger,
       requestOf: (seq) => {
         const run = this.#runs.get(seq);
-        return run === undefined || run.isOver ? undefined : run.request.toTaskRequest();
+        // Hooks store states after the outcome, and the child drops the handler's late writes. But a child does not
+        // know that its run was ended by force.
+        const isForced = run?.isOver === true && run.forcedOutcome !== undefined;
+        return isForced ? undefined : run?.request.toTaskRequest();
       },
     });
     this.#supervisor = new Supervisor({
@@ -260,6 +265,7 @@ export class ChildPool implements Pool {
 
   async stop(signal?: NodeJS.Signals): Promise<void> {
     await this.#supervisor.stop(signal);
+    this.#receivers.clear();
     if (this.name === 'threads') await loadingThreadsEnded();
   }
 
@@ -318,6 +324,9 @@ export class ChildPool implements Pool {
   #handleFrame(child: Child, frame: Frame): void {
     try {
       switch (frame.kind) {
+        case FRAME.ready:
+          this.#receivers.add(frame.body);
+          break;
         case FRAME.begun: {
           const run = this.#runs.get(frame.seq);
           if (run?.child === child) run.hasBegun = true;

@@ -186,6 +186,7 @@ export class Child {
       case FRAME.ready:
         if (this.state !== 'starting') return;
         this.#cancelTimer();
+        if (frame.body !== '') this.#options.onFrame(this, frame);
         this.state = 'ready';
         this.#options.onReady(this);
         return;

@@ -42,7 +42,7 @@ export const FRAME = {
   /** Notifies the child that the worker has begun to stop, and waits for its runs. */
   stopping: 11,
 
-  /** Reports that the child has started and can run tasks. */
+  /** Reports that the child has started and can run tasks. The body lists the outcome signals that have receivers there. */
   ready: 16,
   /** Reports that the child failed to start. The body is the error message. */
   failed: 17,

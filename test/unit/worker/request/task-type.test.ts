@@ -3,7 +3,9 @@ import { expect, test } from '@jest/globals';
 import { resolveConfig, type Settings } from '../../../../src/config/config.ts';
 import { ConfigError } from '../../../../src/errors.ts';
 import { defineTask } from '../../../support/define-task.ts';
-import { compileTaskType, type TaskType } from '../../../../src/worker/request/task-type.ts';
+import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { Celeriac } from '../../../../src/index.ts';
+import { compileTaskType, compileTaskTypes, type TaskType } from '../../../../src/worker/request/task-type.ts';
 
 function compile(options: object, settings: Settings = {}): TaskType {
   return compileTaskType(
@@ -29,4 +31,14 @@ test.each([
 ])('compileTaskType rejects the unusable result serializer %s', (resultSerializer, settings, message) => {
   expect(() => compile({ resultSerializer }, settings)).toThrow(ConfigError);
   expect(() => compile({ resultSerializer }, settings)).toThrow(message);
+});
+
+test('one hint names the tasks that have retryBackoff without autoretryFor', () => {
+  const app = new Celeriac('shop', { taskAnnotations: { '*': { retryBackoff: true } } });
+  app.task('a', () => 1);
+  app.task('b', () => 1);
+  app.task('automatic', { autoretryFor: [Error] }, () => 1);
+  const lines: string[] = [];
+  compileTaskTypes(app.registry, app.config, keepingLogger(lines));
+  expect(lines).toEqual([expect.stringContaining('retryBackoff has no effect without autoretryFor, in "a", "b". ')]);
 });

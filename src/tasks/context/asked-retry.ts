@@ -1,0 +1,68 @@
+/**
+ * Tracks the retry or snooze that a run has asked for, so that none is dropped silently.
+ *
+ * Differs from Celery, which sends the message inside `retry()`: here it is part of the outcome, so a run ends either
+ * with a retry or with something else, and never with both.
+ */
+import { describeReason, isIgnore, isPause, isReject, isRetry } from '../outcome/predicates.ts';
+import { replacementOf, sentReplacement, type Retry } from '../outcome/predicates.ts';
+import type { TaskLogger } from '../outcome/task-logger.ts';
+import { isInHook, isLate } from './write-guard.ts';
+
+/** A property of the run's context, because a WeakMap lookup for every run would slow the hot path. */
+const ASKED = Symbol.for('celeriac.askedRetry');
+
+interface Run {
+  readonly logger: TaskLogger;
+  [ASKED]?: {
+    readonly retry: Retry;
+    /** True after `retry({ throw: false })`. Otherwise the retry was thrown, and the handler may catch it. */
+    readonly isPending: boolean;
+  };
+}
+
+const retriesOfHooks = new WeakSet<Retry>();
+
+/** Records a retry that is about to be thrown, or to be returned (`isPending`). */
+export function noteRetry(run: Run, retry: Retry, isPending: boolean): void {
+  if (isInHook(run)) {
+    retriesOfHooks.add(retry);
+    warnDropped(run, retry, 'a hook or signal receiver cannot retry, because the outcome is stored');
+  } else if (isLate(run) && run[ASKED] === undefined)
+    warnDropped(run, retry, 'the run has ended. Is an await missing?');
+  else if (isPending || run[ASKED]?.isPending !== true) run[ASKED] = { retry, isPending };
+}
+
+/** Returns true for a retry that a hook has asked for, and that was dropped with a warning. */
+export function isRetryOfHook(thrown: unknown): boolean {
+  return isRetry(thrown) && retriesOfHooks.has(thrown);
+}
+
+/** Returns the retry that ends the run although the handler does not throw it. */
+export function pendingRetry(run: Run): Retry | undefined {
+  const asked = run[ASKED];
+  return asked?.isPending === true ? asked.retry : undefined;
+}
+
+/** Returns the pending retry in place of an error or a plain Ignore. Any other way to end a run is deliberate, and stays. */
+export function pendingRetryOr(run: Run, thrown: unknown): unknown {
+  const retry = pendingRetry(run);
+  if (retry === undefined || isRetry(thrown) || isPause(thrown) || isReject(thrown)) return thrown;
+  if (isIgnore(thrown)) return (sentReplacement(thrown) ?? replacementOf(thrown)) === undefined ? retry : thrown;
+  run.logger.warn(`"${describeReason(thrown)}" is ignored, because the run has asked for a retry`, { error: thrown });
+  return retry;
+}
+
+/** Warns if the run has asked for a retry, but has an outcome of this other kind. */
+export function warnIfRetryDropped(run: Run, kind: string): void {
+  const asked = run[ASKED];
+  if (asked === undefined || kind === 'retry' || kind === 'paused' || kind === 'revoked') return;
+  const reason = asked.isPending
+    ? 'the task has rejected its message or replaced itself'
+    : 'the task has caught it. Throw it again in the catch block';
+  warnDropped(run, asked.retry, reason);
+}
+
+function warnDropped({ logger }: Run, { message }: Retry, reason: string): void {
+  logger.warn(`"${message}" is dropped: ${reason}`);
+}

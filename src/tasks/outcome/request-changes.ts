@@ -1,0 +1,126 @@
+/**
+ * Finds what task code has changed in its request: the tasks that follow it, and the headers for its retry.
+ * Celery reads these from the request after the run (app/trace.py and Task.signature_from_request, 5.7.0). Here they
+ * reach the worker in the outcome, so they have the same effect in every pool.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { EncodeError } from '../../errors.ts';
+import { forwarded, loadsCall } from '../../protocol/forwarding.ts';
+import { loadPickle } from '../../protocol/pickle/read.ts';
+import { dumpPickle } from '../../protocol/pickle/write.ts';
+import { dumps } from '../../protocol/serializers/json.ts';
+import { readTaskBody, type TaskEmbed } from '../../protocol/task-message.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
+import { isPlainObject } from '../../util/values/objects.ts';
+import type { RunOutcome } from './outcome.ts';
+import type { TaskRequest } from './request.ts';
+import type { TaskLogger } from './task-logger.ts';
+
+const LINKS = ['chain', 'callbacks', 'errbacks', 'chord'] as const;
+
+type Watched = Pick<TaskRequest, (typeof LINKS)[number] | 'headers'>;
+
+export interface RequestChanges {
+  readonly embed: Partial<TaskEmbed>;
+  readonly headers: Record<string, unknown> | undefined;
+}
+
+/** The state of a request that has no entry in `originals`, as that of most tasks. */
+const EMPTY: Watched = { chain: null, callbacks: null, errbacks: null, chord: null, headers: {} };
+
+/** Bounds the recursion of `copyOf`. Changes that are nested deeper are not found. */
+const MAX_DEPTH = 100;
+
+const originals = new WeakMap<TaskRequest, Watched>();
+
+/** Remembers the request as it is before any task code runs. */
+export function watchRequest(request: TaskRequest): void {
+  const { chain, callbacks, errbacks, chord, headers } = request;
+  if (!hasLinks(request) && isEmpty(headers)) return;
+  originals.set(request, copyOf({ chain, callbacks, errbacks, chord, headers }) as Watched);
+  // In pool async these are the worker's own lists, which must stay as they are if the run has no outcome.
+  Object.assign(request, {
+    chain: chain && [...chain],
+    callbacks: callbacks && [...callbacks],
+    errbacks: errbacks && [...errbacks],
+  });
+}
+
+/** Returns the names of the changed fields that hold other tasks. */
+export function changedLinks(request: TaskRequest): readonly (typeof LINKS)[number][] {
+  const original = originals.get(request) ?? EMPTY;
+  return LINKS.filter((name) => !isDeepStrictEqual(request[name], original[name]));
+}
+
+/**
+ * Adds the changes, if there are any, to the outcome. Invalid ones are ignored with a warning if the run has not succeeded.
+ * @throws EncodeError if those of a successful run are invalid.
+ */
+export function withRequestChanges(
+  run: { readonly request: TaskRequest; readonly logger: TaskLogger },
+  outcome: RunOutcome,
+): RunOutcome {
+  const { request } = run;
+  if (outcome.kind !== 'retry' && !hasLinks(request) && !originals.has(request)) return outcome;
+  const original = originals.get(request) ?? EMPTY;
+  const links = changedLinks(request);
+  const hasNewHeaders = outcome.kind === 'retry' && !isDeepStrictEqual(request.headers, original.headers);
+  if (links.length === 0 && !hasNewHeaders) return outcome;
+  try {
+    // oxlint-disable-next-line typescript/prefer-nullish-coalescing -- as in Celery, any falsy value stands for none
+    const embed = Object.fromEntries(links.map((name) => [name, forwarded(request[name]) || null]));
+    const requestChanges = encode([[], hasNewHeaders ? { headers: { ...request.headers } } : {}, embed]);
+    readRequestChanges(requestChanges);
+    return { ...outcome, requestChanges };
+  } catch (cause) {
+    const names = [...links, ...(hasNewHeaders ? ['headers'] : [])].map((name) => `request.${name}`).join(', ');
+    const text = `the changed ${names} cannot be sent: ${errorMessage(cause)}`;
+    if (outcome.kind === 'success') throw new EncodeError(text, { cause });
+    run.logger.warn(`${text}. The change is ignored`);
+    return outcome;
+  }
+}
+
+/** Decodes the `requestChanges` of an outcome. */
+export function readRequestChanges(text: string): RequestChanges {
+  const decoded = text.startsWith('[') ? loadsCall(text) : loadPickle(Buffer.from(text, 'base64'));
+  const { embed, kwargs } = readTaskBody(decoded);
+  const given = (decoded as object[])[2] as object;
+  return {
+    embed: Object.fromEntries(LINKS.filter((name) => name in given).map((name) => [name, embed[name]])),
+    headers: kwargs['headers'] as RequestChanges['headers'],
+  };
+}
+
+/** Encodes the changes like a message's body. One that came as a pickle may have values that JSON cannot represent. */
+function encode(body: unknown): string {
+  try {
+    return dumps(body);
+  } catch (error) {
+    try {
+      return dumpPickle(body).toString('base64');
+    } catch {
+      throw error;
+    }
+  }
+}
+
+function hasLinks({ chain, callbacks, errbacks, chord }: TaskRequest): boolean {
+  return chain !== null || callbacks !== null || errbacks !== null || chord !== null;
+}
+
+function isEmpty(object: object): boolean {
+  for (const _ in object) return false;
+  return true;
+}
+
+/** Copies lists and plain objects, and shares all other values. `copies` keeps the aliases and cycles of YAML and pickle. */
+function copyOf(value: unknown, copies = new Map<unknown, unknown>(), depth = 0): unknown {
+  if ((!Array.isArray(value) && !isPlainObject(value)) || depth > MAX_DEPTH) return value;
+  const known = copies.get(value);
+  if (known !== undefined) return known;
+  const copy = (Array.isArray(value) ? [...(value as unknown[])] : { ...value }) as Record<string, unknown>;
+  copies.set(value, copy);
+  for (const key of Object.keys(copy)) copy[key] = copyOf(copy[key], copies, depth + 1);
+  return copy;
+}

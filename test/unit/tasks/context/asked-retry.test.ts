@@ -1,0 +1,92 @@
+import { describe, expect, test } from '@jest/globals';
+import { defineResource, Ignore, Reject, type TaskContext } from '../../../../src/index.ts';
+import { runEndHooks } from '../../../../src/tasks/hooks.ts';
+import { runTask } from '../../../../src/tasks/trace.ts';
+import { bench } from '../runtime.ts';
+
+async function run(handler: (task: TaskContext) => unknown, options: object = {}) {
+  const made = bench(handler, { bind: true, ...options });
+  const outcome = await runTask(made.definition, made.context, [], {});
+  const warnings = (): string[] => made.runtime.lines.map((line) => (line as { message: string }).message);
+  return { ...made, outcome, warnings };
+}
+
+function raise(error: Error): never {
+  throw error;
+}
+
+describe('after retry({ throw: false })', () => {
+  test.each<[string, (task: TaskContext) => unknown, string, RegExp]>([
+    ['returns', () => 1, 'retry', /^$/],
+    ['throws Ignore', () => raise(new Ignore()), 'retry', /^$/],
+    ['throws an error', () => raise(new Error('no')), 'retry', /^"Error: no" is ignored/],
+    ['catches a later snooze', (task) => Promise.allSettled([(async () => task.snooze(1))()]), 'retry', /^$/],
+    ['throws Reject', () => raise(new Reject()), 'rejected', /^"Retry in 5s" is dropped: the task has rejected/],
+  ])('a run that %s', async (_name, then, kind, warning) => {
+    const { outcome, warnings } = await run((task) => {
+      task.retry({ countdown: 5, throw: false });
+      return then(task);
+    });
+    expect(outcome).toMatchObject(kind === 'retry' ? { kind, plan: { retries: 1, countdownSeconds: 5 } } : { kind });
+    expect(warnings().join()).toMatch(warning);
+  });
+
+  test('resources are rolled back, and the result is not cached', async () => {
+    const calls: string[] = [];
+    const resource = defineResource({
+      open: () => 1,
+      commit: () => calls.push('commit'),
+      rollback: () => calls.push('rollback'),
+    });
+    const { runtime } = await run(
+      async (task) => {
+        task.retry({ throw: false });
+        await task.resource(resource);
+      },
+      {
+        cache: { key: 'k' },
+      },
+    );
+    expect(calls).toEqual(['rollback']);
+    expect(await (await runtime.values()).get('celeriac:cache:tasks.t:k')).toBeNull();
+  });
+
+  test('a step that has called it is unfinished', async () => {
+    let isFinished = false;
+    const { outcome } = await run(async (task) => {
+      await task.step('send', () => void task.retry({ throw: false }));
+      isFinished = true;
+    });
+    expect([outcome.kind, isFinished]).toEqual(['retry', false]);
+  });
+});
+
+test.each<[string, (task: TaskContext) => unknown, () => unknown, string]>([
+  ['retry', (task) => task.retry(), () => 1, 'success'],
+  ['snooze', (task) => task.snooze(1), () => 1, 'success'],
+  ['retry', (task) => task.retry(), () => raise(new Error('wrapped')), 'failure'],
+])('a caught %s is dropped with one warning', async (_name, ask, then, kind) => {
+  const { outcome, warnings } = await run((task) => (async () => ask(task))().catch(then));
+  expect(outcome.kind).toBe(kind);
+  expect(warnings()).toEqual([expect.stringContaining('is dropped: the task has caught it')]);
+});
+
+test('a retry after the run has ended warns, but an automatic one does not', async () => {
+  const late = await run(() => 1);
+  late.context.retry({ throw: false });
+  expect(late.warnings()).toEqual([expect.stringContaining('the run has ended')]);
+  const automatic = await run(() => raise(new Error('no')), { autoretryFor: [Error] });
+  expect([automatic.outcome.kind, automatic.warnings()]).toEqual(['retry', []]);
+});
+
+test.each([0, 3])('with maxRetries %d, a retry in onFailure only warns', async (maxRetries) => {
+  const states: string[] = [];
+  const { definition, context, warnings } = await run(() => raise(new Error('no')), {
+    maxRetries,
+    onFailure: (task: TaskContext) => task.retry(),
+    afterReturn: (_task: TaskContext, state: string) => states.push(state),
+  });
+  expect(await runEndHooks(definition, context, { kind: 'failure' })).toBeNull();
+  expect(states).toEqual(['FAILURE']);
+  expect(warnings()).toEqual([expect.stringContaining('a hook or signal receiver cannot retry')]);
+});
