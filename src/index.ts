@@ -109,7 +109,7 @@ export { circuitBreaker, type CircuitBreaker, type CircuitBreakerOptions } from 
 export type { CacheOptions } from './tasks/context/caching.ts';
 export { BaseTask, CheckpointableTask, DatabaseTask, ResumableTask, type Session } from './app/job-handlers.ts';
 export type { ThrottleOptions } from './tasks/context/throttle.ts';
-export type { JobStep } from './features/jobs/store/journal.ts';
+export type { JobStep } from './features/jobs/store/journal-fields.ts';
 export type { CursorOptions, CursorResult, CursorSource } from './features/jobs/run/process-cursor.ts';
 export { inBatches, type ProcessOptions, type ProcessResult } from './features/jobs/run/process-items.ts';
 export { Ignore, Pause, Reject, Retry, type SnoozeOptions } from './tasks/outcome/predicates.ts';

@@ -10,7 +10,7 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import { DecodeError, InputError } from '../errors.ts';
-import { savedAtOf } from '../features/jobs/store/checkpoint.ts';
+import { savedAtOf } from '../features/jobs/store/checkpoint-format.ts';
 import { readMeta } from '../features/jobs/store/meta.ts';
 import { FIELD, readMessage, unpackMessage } from '../features/jobs/store/record.ts';
 import { READ_VALUES, WRITE_VALUES } from '../features/jobs/store/scripts.ts';

@@ -6,7 +6,7 @@ import type { Celeriac } from '../app/app.ts';
 import { SEND_MARK, type SendMark } from '../broker/routing/send-marks.ts';
 import { appParts } from '../client/app.ts';
 import type { JobMeta } from '../features/jobs/store/meta.ts';
-import { continuedJobs, ownerOf } from '../features/jobs/store/continuation.ts';
+import { continuedJobs, ownerOf } from '../features/jobs/store/resume-links.ts';
 import { parseTimestamp, type JobStore } from '../features/jobs/store/store.ts';
 import { sendAgain } from './sending.ts';
 

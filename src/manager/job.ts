@@ -9,7 +9,7 @@ import { loads } from '../protocol/serializers/json.ts';
 import { isoformat } from '../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
-import type { JobStep } from '../features/jobs/store/journal.ts';
+import type { JobStep } from '../features/jobs/store/journal-fields.ts';
 
 /** The error with which a job failed. */
 export interface JobError {

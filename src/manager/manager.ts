@@ -14,7 +14,7 @@ import type { Celeriac } from '../app/app.ts';
 import type { ApplyOptions, Task } from '../client/task.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { JobConflictError, JobNotFoundError } from '../errors.ts';
-import { readCheckpoint, savedAtOf } from '../features/jobs/store/checkpoint.ts';
+import { readCheckpoint, savedAtOf } from '../features/jobs/store/checkpoint-format.ts';
 import { CANCELLED, closeJob } from '../features/jobs/store/ending.ts';
 import { jobsRedis } from '../features/jobs/store/jobs-redis.ts';
 import { jobKeysAt } from '../features/jobs/store/keys.ts';

@@ -10,7 +10,7 @@ import { Chunker } from '../util/async/chunker.ts';
 import { jobOf, type Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
 import type { Members } from '../features/jobs/store/members.ts';
-import { readSteps, waitsForTask } from '../features/jobs/store/journal.ts';
+import { readSteps, waitsForTask } from '../features/jobs/store/journal-fields.ts';
 
 export interface JobReaderPorts {
   readonly store: JobStore;

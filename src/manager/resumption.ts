@@ -10,7 +10,7 @@ import { resetRest } from '../canvas/follow-ups/chain-tail.ts';
 import type { Celeriac } from '../app/app.ts';
 import { DecodeError, JobConflictError } from '../errors.ts';
 import { callOf } from '../features/jobs/store/call.ts';
-import { withoutOrigin } from '../features/jobs/store/continuation.ts';
+import { withoutOrigin } from '../features/jobs/store/resume-links.ts';
 import { CHECKPOINT_KEYWORDS, METADATA_HEADER, ORIGINAL_KEYWORD, RESUMES_HEADER } from '../protocol/job-message.ts';
 import { storeLastProgress } from '../features/jobs/store/last-progress.ts';
 import type { JobMeta } from '../features/jobs/store/meta.ts';
@@ -31,7 +31,7 @@ import { textOrNull } from '../util/values/text-or-null.ts';
 import { withSendMark, type JobSender } from './job-sender.ts';
 import type { Job } from './job.ts';
 import { messageOf, sendAgain } from './sending.ts';
-import { readSteps } from '../features/jobs/store/journal.ts';
+import { readSteps } from '../features/jobs/store/journal-fields.ts';
 
 export interface ResumptionPorts {
   readonly app: Celeriac;

@@ -27,7 +27,7 @@ import { failedCall } from '../features/jobs/run/child-calls.ts';
 import { Journal } from '../features/jobs/run/journal.ts';
 import { decodeResult, encodeResult } from '../features/jobs/run/step-result.ts';
 import { STANDARD_KEYS } from '../features/jobs/store/keys.ts';
-import { Progress } from '../features/jobs/store/progress.ts';
+import { Progress } from '../features/jobs/store/call-progress.ts';
 import { omitDefaults } from '../tasks/arguments/defaults.ts';
 import { receivedArguments } from './received-arguments.ts';
 import { asWritten } from './record-calls.ts';

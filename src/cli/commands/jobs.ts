@@ -8,7 +8,7 @@ import { pastDateTime, oneOf, wholeNumber } from '../base/options.ts';
 import { printableJson, print, printJson, warn } from '../base/printing.ts';
 import { exportCommand, importCommand } from './jobs-archive.ts';
 import { withJobs } from './with-jobs.ts';
-import type { JobStep } from '../../features/jobs/store/journal.ts';
+import type { JobStep } from '../../features/jobs/store/journal-fields.ts';
 
 interface JsonFlag {
   readonly json?: boolean;

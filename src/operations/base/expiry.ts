@@ -1,7 +1,7 @@
 /** Predicts whether a worker will discard a message because of its `expires`. */
 import type { Found } from '../../broker/places/place.ts';
 import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
-import { continuedJobs, ownerOf } from '../../features/jobs/store/continuation.ts';
+import { continuedJobs, ownerOf } from '../../features/jobs/store/resume-links.ts';
 import { canExpire } from '../../features/jobs/store/expiry.ts';
 import { jobKeysAt } from '../../features/jobs/store/keys.ts';
 import { JobStore } from '../../features/jobs/store/store.ts';

@@ -18,7 +18,7 @@ import type { ArgumentChanges } from './rerun-arguments.ts';
 import { planRerun, refuse, type RequeuePlan, type RerunPlan, type RerunPorts } from './rerun-plan.ts';
 import { UNKNOWN_CALL } from '../../backend/progress.ts';
 import { callOf, readCall } from '../../features/jobs/store/call.ts';
-import { Progress } from '../../features/jobs/store/progress.ts';
+import { Progress } from '../../features/jobs/store/call-progress.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { jobKeys } from '../../features/jobs/store/keys.ts';
 

@@ -7,7 +7,7 @@ import type { ParkedMessage } from '../../broker/places/place.ts';
 import { LONG_EXPIRED, moveParked, startParked } from '../../broker/places/reschedule.ts';
 import { InputError } from '../../errors.ts';
 import { jobKeys, jobKeysAt } from '../../features/jobs/store/keys.ts';
-import { Progress } from '../../features/jobs/store/progress.ts';
+import { Progress } from '../../features/jobs/store/call-progress.ts';
 import { JobStore } from '../../features/jobs/store/store.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { timeIn } from '../base/message-times.ts';

@@ -1,5 +1,5 @@
 /** Explains a task that is snoozed because its steps wait for other tasks. */
-import { parseStep, STEP_PREFIX, waitsForTask } from '../../features/jobs/store/journal.ts';
+import { parseStep, STEP_PREFIX, waitsForTask } from '../../features/jobs/store/journal-fields.ts';
 import { jobKeys } from '../../features/jobs/store/keys.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { whyAdvice } from '../state/advice.ts';

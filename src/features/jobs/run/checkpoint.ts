@@ -1,12 +1,12 @@
 /**
  * A checkpoint stores the progress of a long task, so that its next run or a resumed job can continue from there. The
- * key and format match those of existing Python job managers (features/jobs/store/checkpoint.ts). By default it is kept for 24 hours.
+ * key and format match those of existing Python job managers (features/jobs/store/checkpoint-format.ts). By default it is kept for 24 hours.
  */
 import { type KeyValue } from '../../../backend/key-value.ts';
 import { ANY_CALL } from '../../../backend/progress.ts';
-import { readCheckpoint, writeCheckpoint } from '../store/checkpoint.ts';
+import { readCheckpoint, writeCheckpoint } from '../store/checkpoint-format.ts';
 import { STANDARD_KEYS, type JobKeys } from '../store/keys.ts';
-import { Progress } from '../store/progress.ts';
+import { Progress } from '../store/call-progress.ts';
 
 export interface CheckpointOptions {
   /** The checkpoint's key and its time to live after the last save. @defaultValue `checkpoint:<id>`, one day */

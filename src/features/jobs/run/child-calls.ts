@@ -15,7 +15,7 @@ import { AsyncResult } from '../../../results/async-result.ts';
 import { valueOf } from '../../../results/value.ts';
 import type { TaskContext } from '../../../tasks/context/context.ts';
 import type { TaskRequest } from '../../../tasks/outcome/request.ts';
-import type { ChildCall } from '../store/journal.ts';
+import type { ChildCall } from '../store/journal-fields.ts';
 import type { Journal } from './journal.ts';
 
 /** How long after its send a child may take before the parent gives up its slot. */

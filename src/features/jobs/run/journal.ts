@@ -1,6 +1,6 @@
-/** A run's access to its journal, which store/journal.ts describes. It reads the journal once, and writes each change. */
+/** A run's access to its journal, which store/journal-fields.ts describes. It reads the journal once, and writes each change. */
 import { dumps, loads } from '../../../protocol/serializers/json.ts';
-import { writeCheckpoint } from '../store/checkpoint.ts';
+import { writeCheckpoint } from '../store/checkpoint-format.ts';
 import {
   CALLS_PREFIX,
   LOOP_PREFIX,
@@ -11,8 +11,8 @@ import {
   STEP_PREFIX,
   type ChildCall,
   type JobStep,
-} from '../store/journal.ts';
-import type { Progress } from '../store/progress.ts';
+} from '../store/journal-fields.ts';
+import type { Progress } from '../store/call-progress.ts';
 import type { LoopStore } from './item-loop.ts';
 
 export interface JournalPorts {

@@ -9,7 +9,7 @@ import { isIgnore } from '../../../tasks/outcome/predicates.ts';
 import type { RunHooks } from '../../../tasks/trace.ts';
 import { callOf, hashOf, inheritedCall, readCall, type Call, type CallConfig } from '../store/call.ts';
 import { STANDARD_KEYS, type JobKeys } from '../store/keys.ts';
-import { Progress } from '../store/progress.ts';
+import { Progress } from '../store/call-progress.ts';
 import { Checkpoint } from './checkpoint.ts';
 import { isListCheckpoint } from './done-items.ts';
 import type { LoopPorts, LoopStore } from './item-loop.ts';

@@ -11,7 +11,7 @@ import type { TaskContext } from '../../../tasks/context/context.ts';
 import { isInHook, isLate } from '../../../tasks/context/write-guard.ts';
 import { describeReason, isIgnore, isPause, isReject, isRetry } from '../../../tasks/outcome/predicates.ts';
 import { cutText } from '../../../util/values/cut-text.ts';
-import type { JobStep } from '../store/journal.ts';
+import type { JobStep } from '../store/journal-fields.ts';
 import { Block, isSoftLimit } from './block.ts';
 import { ChildCalls } from './child-calls.ts';
 import type { LoopPlace, LoopStore } from './item-loop.ts';

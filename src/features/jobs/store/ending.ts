@@ -3,7 +3,7 @@ import type { Backend } from '../../../backend/backend.ts';
 import { TaskRevokedError } from '../../../errors.ts';
 import { toWireException, type WireException } from '../../../protocol/exceptions.ts';
 import { FAILURE, IGNORED, REJECTED, REVOKED, SUCCESS } from '../../../protocol/states.ts';
-import { continuedJobs, ownerOf } from './continuation.ts';
+import { continuedJobs, ownerOf } from './resume-links.ts';
 import type { KnownJob } from './known-job.ts';
 import { keepLastProgress } from './last-progress.ts';
 import type { MessageRecord } from './record.ts';

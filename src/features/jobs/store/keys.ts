@@ -10,7 +10,7 @@
  *   checkpoint:<id>      The job's progress (features/jobs/run/checkpoint.ts).
  *   job:log:<id>         List of JSON log lines. Expires after 7 days.
  *   celeriac:job:<id>    Hash with the job's message, worker and state. Expires with the meta; never while paused.
- *   celeriac:job-results:<id>  Hash with item results and steps (journal.ts). Expires with the checkpoint.
+ *   celeriac:job-results:<id>  Hash with item results and steps (journal-fields.ts). Expires with the checkpoint.
  *   celeriac:jobs:*      The index: sorted sets, scored by creation time (manager/list.ts).
  */
 import { isGiven, type Config } from '../../../config/config.ts';

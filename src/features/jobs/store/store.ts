@@ -5,9 +5,9 @@
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { Outbox } from '../../../redis/connection/outbox.ts';
 import { DecodeError, RedisReplyError } from '../../../errors.ts';
-import { writeCheckpoint } from './checkpoint.ts';
+import { writeCheckpoint } from './checkpoint-format.ts';
 import { JobIndex } from './job-index.ts';
-import { readSteps, waitsForTask } from './journal.ts';
+import { readSteps, waitsForTask } from './journal-fields.ts';
 import { ttlAfter, type JobKeys } from './keys.ts';
 import { nowIso, parseTimestamp, writeMeta } from './meta.ts';
 import { FIELD, packMessage, readMessage, unpackMessage, writeMessage, type MessageRecord } from './record.ts';

@@ -3,8 +3,8 @@
  * it sends the successor's message. A worker calls them when it receives a successor that a Python manager sent. Every
  * step is idempotent.
  */
-import { readCheckpoint } from './checkpoint.ts';
-import { continuedJobs, ownerOf, withoutContinuation } from './continuation.ts';
+import { readCheckpoint } from './checkpoint-format.ts';
+import { continuedJobs, ownerOf, withoutContinuation } from './resume-links.ts';
 import { CHECKPOINT_KEYWORDS } from '../../../protocol/job-message.ts';
 import type { MessageRecord } from './record.ts';
 import type { Candidate } from './scripts.ts';

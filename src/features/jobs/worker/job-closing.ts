@@ -3,7 +3,7 @@
  * message is delivered again, and the next worker makes the remaining ones.
  */
 import type { Backend } from '../../../backend/backend.ts';
-import { continuedJobs, ownerOf } from '../store/continuation.ts';
+import { continuedJobs, ownerOf } from '../store/resume-links.ts';
 import { closeJob } from '../store/ending.ts';
 import type { KnownJob } from '../store/known-job.ts';
 import type { JobEnding } from '../store/transitions.ts';

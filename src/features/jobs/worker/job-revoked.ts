@@ -5,7 +5,7 @@
  * resume it later. The job's message is therefore kept, and its chain or chord is failed only after a grace period.
  */
 import { predecessors } from '../../continuation/worker/continuation.ts';
-import { writeCheckpoint } from '../store/checkpoint.ts';
+import { writeCheckpoint } from '../store/checkpoint-format.ts';
 import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
 import type { MessageRecord } from '../store/record.ts';
 import { readStatus } from '../store/status.ts';

@@ -21,7 +21,7 @@ import {
   mayContinue,
   namedJob,
   ownerOf,
-} from '../store/continuation.ts';
+} from '../store/resume-links.ts';
 import { CALL_HEADER } from '../../../protocol/origin.ts';
 import { callOf } from '../store/call.ts';
 import { factsOf } from '../store/facts.ts';

@@ -8,7 +8,7 @@ import type { Request } from '../../../worker/request/request.ts';
 import { predecessors } from '../../continuation/worker/continuation.ts';
 import { callOf, inheritedCall, readCall } from '../store/call.ts';
 import { jobKeys } from '../store/keys.ts';
-import { Progress } from '../store/progress.ts';
+import { Progress } from '../store/call-progress.ts';
 import { markRetry } from './retry-marks.ts';
 
 type Ports = Pick<Parts, 'backend' | 'config' | 'logger'>;

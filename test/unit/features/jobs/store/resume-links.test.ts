@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { mergeArguments, namedJob, withoutContinuation } from '../../../../../src/features/jobs/store/continuation.ts';
+import { mergeArguments, namedJob, withoutContinuation } from '../../../../../src/features/jobs/store/resume-links.ts';
 import type { MessageRecord } from '../../../../../src/features/jobs/store/record.ts';
 
 const names = ['name', 'count', 'pace', 'versionId'];

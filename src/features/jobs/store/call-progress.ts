@@ -5,7 +5,7 @@ import {
   type ProgressValues,
   type StoredProgress,
 } from '../../../backend/progress.ts';
-import { STEP_COUNT } from './journal.ts';
+import { STEP_COUNT } from './journal-fields.ts';
 import { ttlAfter, type JobKeys } from './keys.ts';
 
 export interface ProgressPorts {
