@@ -21,6 +21,7 @@ import {
   type StatefulResult,
 } from '../features/jobs/run/process-items.ts';
 import { ResumableRun } from '../features/jobs/run/resumable-run.ts';
+import { callWork, sleepWork, stepWork, valueWork, type WaitOptions } from '../features/jobs/run/step-work.ts';
 import type { JobKeys } from '../features/jobs/store/keys.ts';
 import { isJobMessage } from '../protocol/job-message.ts';
 import { CoreContext, partsOf, type RetryOptions, type TaskLogger } from '../tasks/context/context.ts';
@@ -109,7 +110,7 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
 
   /**
    * Runs `work` and stores its result. After a retry, pause or crash, a finished step returns that result without
-   * running, and an unfinished one runs again. A job can pause at the start of a step.
+   * running, and an unfinished one runs again. If it has thrown, it throws the same error again until the next retry. A job can pause at the start of a step.
    *
    * @param name - identifies the step in later runs. A run can use each name once, but may start a step again that threw.
    * @returns the result as it is read back from JSON, in the first run too.
@@ -117,18 +118,50 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
    */
   step<Result>(name: string, work: () => Result | PromiseLike<Result>): Promise<Result>;
   /**
-   * Runs one task on any worker, Python's included, and returns its result. The call is sent once, also across retries,
-   * pauses and crashes. If it takes over a second, the run is snoozed until it has finished.
-   *
-   * @throws the task's error, TimeoutError if it has no outcome within `result_expires`, or TypeError for a canvas.
+   * Like {@link call}, but the step throws a snooze when the run is suspended.
+   * @deprecated Use `call()`. Note that no `catch` or `finally` block runs when that suspends the run.
    */
-  // oxlint-disable-next-line typescript/unified-signatures -- each form has its own description
+  // oxlint-disable-next-line typescript/unified-signatures -- only this form is deprecated
   step<Result>(name: string, signature: Signature<never, Result>): Promise<Result>;
-  /** For a task without types, such as Python's, you can name the type of its result: `task.step<Order>(...)`. */
+  /** @deprecated Use `call()`. Note that no `catch` or `finally` block runs when that suspends the run. */
   // oxlint-disable-next-line typescript/unified-signatures -- a union would keep the result from being inferred
   step<Result>(name: string, signature: AnySignature): Promise<Result>;
   step<Result>(name: string, work: (() => unknown) | AnySignature): Promise<Result> {
-    return this.#run.steps.step<Result>(name, work);
+    return this.#run.steps.step<Result>(name, () => stepWork(name, work));
+  }
+
+  /**
+   * A step that runs one task on any worker, Python's included, and returns its result. The call is sent once, also across
+   * retries, pauses and crashes.
+   *
+   * A run that has only waits left is suspended, and frees its slot. No `catch` or `finally` block runs then. When a wait
+   * has ended, the handler starts from the top.
+   *
+   * @throws the task's error, TimeoutError if it times out or is lost, or TypeError for a canvas.
+   */
+  call<Result>(name: string, signature: Signature<never, Result>, options?: WaitOptions): Promise<Result>;
+  /** For a task without types, such as Python's, you can name the type of its result: `task.call<Order>(...)`. */
+  // oxlint-disable-next-line typescript/unified-signatures -- a union would keep the result from being inferred
+  call<Result>(name: string, signature: AnySignature, options?: WaitOptions): Promise<Result>;
+  call<Result>(name: string, signature: AnySignature, options?: WaitOptions): Promise<Result> {
+    return this.#run.steps.step<Result>(name, () => callWork(name, signature, options));
+  }
+
+  /**
+   * A step that waits, like {@link call}, for a number of seconds or until a date. Its end is fixed when it first starts.
+   */
+  sleep(name: string, time: number | Date): Promise<void> {
+    return this.#run.steps.step(name, () => sleepWork(name, time));
+  }
+
+  /**
+   * A step that waits, like {@link call}, for the value that `JobManager.sendToJob` sends to this job under the step's
+   * name. The value may come before the step starts.
+   *
+   * @throws TimeoutError, or IllegalStateError if the task is not a job.
+   */
+  waitFor<Value = unknown>(name: string, options?: WaitOptions): Promise<Value> {
+    return this.#run.steps.step<Value>(name, () => valueWork(this, name, options));
   }
 
   /**

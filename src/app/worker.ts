@@ -33,6 +33,7 @@ export function composeWorker(parts: Parts): Composition {
       (request) => jobs.received(request),
       (request) => admission.debounce.received(request),
       (request) => core.checkOnArrival(request),
+      (request) => jobs.waits.check(request),
       // A task with a limit waits for its token in Redis instead, where it keeps its position.
       (request) => request.hasFutureEta || admission.isLimited(request) || core.hasRoomUnderRateLimit(request),
       (request) => core.reportReceived(request),

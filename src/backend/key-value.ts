@@ -95,6 +95,11 @@ export class MemoryKeyValue implements KeyValue {
     this.#moveToFront(address);
     const fields = this.#hashes.get(hash) ?? new Map<string, string>();
     if (action.kind === 'read') return { checkpoint: this.#read(key), fields: Object.fromEntries(fields) };
+    if (action.kind === 'pick')
+      return {
+        checkpoint: null,
+        fields: Object.fromEntries([...fields].filter(([name]) => action.names.includes(name))),
+      };
     if (action.kind === 'write') {
       for (const [name, text] of Object.entries(action.fields)) fields.set(name, text);
       for (const name of action.drop) fields.delete(name);

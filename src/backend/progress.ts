@@ -23,6 +23,8 @@ export interface ProgressAddress {
 
 export type ProgressAction =
   | { readonly kind: 'read'; readonly withFields: boolean }
+  /** Reads only these fields. */
+  | { readonly kind: 'pick'; readonly names: readonly string[] }
   | {
       readonly kind: 'write';
       readonly checkpoint: string;
@@ -40,7 +42,7 @@ export type ProgressAction =
   /** Leaves the progress to the next call that writes under this id. */
   | { readonly kind: 'disown' };
 
-/** Only `read` fills in the checkpoint and the fields. */
+/** Only `read` fills in the checkpoint, and only `read` and `pick` the fields. */
 export interface StoredProgress {
   readonly checkpoint: string | null;
   readonly fields: Readonly<Record<string, string>>;

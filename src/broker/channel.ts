@@ -239,6 +239,11 @@ export class Channel {
     this.#fetcher?.wakeAt(etaSeconds);
   }
 
+  /** True if this worker has lately seen parked messages in its queues. */
+  get hasParked(): boolean {
+    return this.#fetcher?.hasParked === true;
+  }
+
   /** Whether the delivery is this worker's copy of a broadcast. */
   isBroadcast(delivery: Delivery): boolean {
     return this.#fanout?.isOwn(delivery) === true;

@@ -28,8 +28,8 @@ type BuiltinsApp = FollowUpApp & RuntimeApp & FeatureApp;
 export function registerBuiltins(app: BuiltinsApp, features: readonly Feature[]): void {
   const { registry } = app;
   type Handler = (...args: never[]) => unknown;
-  const define = (name: string, params: readonly string[], handler: Handler): void =>
-    registry.register(defineTask(name, { params }, handler, registry.optionTable));
+  const define = (name: string, params: readonly string[], handler: Handler, options?: object): void =>
+    registry.register(defineTask(name, { params, ...options }, handler, registry.optionTable));
   const defineBound = (name: string, params: readonly string[], handler: Handler, options?: object): void =>
     registry.register(defineTask(name, { params, bind: true, ...options }, handler, registry.optionTable));
 
@@ -41,8 +41,8 @@ export function registerBuiltins(app: BuiltinsApp, features: readonly Feature[])
     return item;
   });
   define('celery.backend_cleanup', [], async () => (await app.backend()).cleanup?.());
-  for (const { name, params, run } of features.flatMap((feature) => feature.tasks?.(app) ?? []))
-    define(name, params, run);
+  for (const { name, params, run, options } of features.flatMap((feature) => feature.tasks?.(app) ?? []))
+    define(name, params, run, options);
   defineBound('celery.map', ['task', 'it'], (map: TaskContext, task: unknown, it: unknown) =>
     callEach(
       localRuntime(app, features),

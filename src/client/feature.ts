@@ -6,6 +6,7 @@ import type { Backend } from '../backend/backend.ts';
 import type { ReplacementHooks } from '../canvas/running-task.ts';
 import type { Config } from '../config/config.ts';
 import type { Logger } from '../log.ts';
+import type { RedisPort } from '../redis/base/port.ts';
 import type { TaskRuntime } from '../tasks/context/context.ts';
 import type { OptionRows } from '../tasks/options/row.ts';
 import type { TaskRegistry } from '../tasks/registry.ts';
@@ -33,6 +34,7 @@ export interface FeatureApp {
   readonly registry: TaskRegistry;
   readonly control: CoreControl;
   readonly sender: Sender;
+  readonly broker: RedisPort;
   backend(): Promise<Backend>;
 }
 
@@ -46,5 +48,6 @@ export interface SendingParts {
 interface BuiltinTask {
   readonly name: string;
   readonly params: readonly string[];
+  readonly options?: object;
   readonly run: (...args: unknown[]) => unknown;
 }

@@ -52,3 +52,11 @@ export function utcoffset(now: Date = new Date()): number {
   // `|| 0` turns a negative zero into 0, so that an event from a UTC machine never has a minus sign in its offset.
   return now.getTimezoneOffset() / 60 || 0;
 }
+
+/**
+ * The routing key of celeriac's own events about tasks. The history subscribes only to `task.*`. Their types are outside
+ * that group, or Flower would show them as states.
+ */
+export const OWN_ROUTING_KEY = 'task.celeriac';
+
+export const SUSPENDED_EVENT = 'celeriac-suspended';

@@ -10,6 +10,7 @@ import { isoformat } from '../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import type { JobStep } from '../features/jobs/store/journal-fields.ts';
+import type { JobWaiting } from '../features/jobs/store/job-waiting.ts';
 
 /** The error with which a job failed. */
 export interface JobError {
@@ -57,12 +58,14 @@ export interface Job {
   /** Earliest start time, or null if the job starts as soon as a worker is free. */
   readonly eta: string | null;
   /**
-   * The latest progress that the task reported. A paused or failed job keeps it. Except in lists, a resumed job has that
+   * The latest progress that the task reported. A waiting, paused or failed job keeps it. Except in lists, a resumed job has that
    * of the job that continues it.
    */
   readonly progress: JobProgress | null;
   /** The last 1,000 steps that the job has started. Empty in job lists, and once the job is completed or cancelled. */
   readonly steps?: readonly JobStep[];
+  /** What a running job waits for while it is suspended, snoozed or about to be retried. Otherwise null. */
+  readonly waiting?: JobWaiting | null;
   /** The task's return value, or null if the task has not succeeded. */
   readonly result: unknown;
   /** True if the result or error was left out of a job list because it is too large. Use `getJob` to read it. */
@@ -144,6 +147,10 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
     eta: record?.etaMs == null ? null : isoformat(record.etaMs),
     progress: progressOf(taskMeta) ?? lastProgressOf(status, stored),
     steps: [],
+    waiting:
+      status === 'running' && record?.waiting != null
+        ? { steps: record.waiting.steps, until: record.waiting.until }
+        : null,
     result: taskMeta?.status === 'SUCCESS' ? taskMeta.result : null,
     error: errorOf(status, taskMeta),
     metadata: meta?.metadata ?? {},
@@ -202,7 +209,7 @@ function progressOf(task: TaskMeta | null): JobProgress | null {
 }
 
 function lastProgressOf(status: JobStatus, { record }: StoredJob): JobProgress | null {
-  if (record?.lastProgress == null || (status !== 'paused' && status !== 'resumed' && status !== 'failed')) return null;
+  if (record?.lastProgress == null || status === 'completed' || status === 'cancelled') return null;
   try {
     const progress = loads(record.lastProgress);
     return isObjectNotArray(progress) ? progress : null;

@@ -39,6 +39,9 @@ import { conflict, Resumption } from './resumption.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { errorMessage } from '../util/values/error-message.ts';
+import { sendValue, type SentValue } from '../features/jobs/store/job-values.ts';
+import { wakeJob } from '../features/jobs/store/job-waiting.ts';
+import { suspendedMessagesOf } from '../features/jobs/store/open-store.ts';
 
 export type { CreateJobOptions };
 
@@ -167,6 +170,8 @@ export class JobManager {
     const job = await this.getJob(id);
     if (isFinishedOrResumed(job)) throw conflict(job, 'paused');
     await store.setPause(id, job.taskName ?? '');
+    // A worker shelves a suspended job only when its message comes back.
+    await wakeJob(suspendedMessagesOf(this.app), (await store.readOne(id)).record?.waiting);
     // The job may have finished or been resumed between the check above and setting the pause flag. Read it again, and
     // in that case remove the flag and report a conflict.
     const after = await this.#reindex(id);
@@ -210,7 +215,7 @@ export class JobManager {
   }
 
   /**
-   * Cancels a job and deletes its checkpoint. The status of a finished job does not change.
+   * Cancels a job and the calls for which its steps wait, and deletes its checkpoint. The status of a finished job does not change.
    *
    * @throws JobNotFoundError if the job does not exist.
    */
@@ -252,6 +257,21 @@ export class JobManager {
       await this.app.control.revoke(id, { terminate: true });
     }
     return this.#reindex(id);
+  }
+
+  /**
+   * Sends a value to a job, for its step `task.waitFor(name)`. The value may come before that step starts. It follows the
+   * job through resumes. The first value for each name wins, and sending the same one again changes nothing.
+   *
+   * @param value - JSON of at most 64 KiB. A job can receive 1,000 values.
+   * @throws JobNotFoundError if the job does not exist.
+   * @throws JobConflictError if the job has finished, has another value with this name, or has too many.
+   * @throws InputError if the name or the value cannot be stored.
+   */
+  async sendToJob(id: string, name: string, value?: unknown): Promise<SentValue> {
+    if (!isJobId(id)) throw new JobNotFoundError(id);
+    const { store, backend } = await this.#open();
+    return sendValue({ store, backend, messages: suspendedMessagesOf(this.app) }, id, name, value);
   }
 
   /**
@@ -371,7 +391,9 @@ export class JobManager {
     const backend = await app.backend();
     const redis = jobsRedis(backend);
     const { keys } = brokerSettings(app.config, 'write');
-    const store = new JobStore(redis, await jobKeysAt(redis, app.config), (ids) => app.control.revoke(ids));
+    const store = new JobStore(redis, await jobKeysAt(redis, app.config), (ids, options) =>
+      app.control.revoke(ids, options),
+    );
     const reader = new JobReader({
       store,
       backend,

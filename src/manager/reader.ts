@@ -10,7 +10,7 @@ import { Chunker } from '../util/async/chunker.ts';
 import { jobOf, type Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
 import type { Members } from '../features/jobs/store/members.ts';
-import { readSteps, waitsForTask } from '../features/jobs/store/journal-fields.ts';
+import { readSteps, shownStep } from '../features/jobs/store/journal-fields.ts';
 
 export interface JobReaderPorts {
   readonly store: JobStore;
@@ -74,13 +74,7 @@ export class JobReader {
     const job = await this.#chunker.add(id);
     if (job === null || job.status === 'completed' || job.status === 'cancelled') return job;
     const steps = (await readSteps(this.#ports.store, id)) ?? [];
-    if (job.worker !== null) return { ...job, steps };
-    return {
-      ...job,
-      steps: steps.map((step) =>
-        step.state === 'running' && !waitsForTask(step) ? { ...step, state: 'interrupted' } : step,
-      ),
-    };
+    return { ...job, steps: steps.map((step) => shownStep(step, job.worker !== null)) };
   }
 
   /** Reads the jobs in consecutive chunks. Large results are omitted, as in job lists. */

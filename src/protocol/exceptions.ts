@@ -129,6 +129,11 @@ export class ErrorRegistry {
     this.#classes.set(path, errorClass);
   }
 
+  /** The registered classes. @internal */
+  get classes(): readonly ErrorClass[] {
+    return [...this.#classes.values()];
+  }
+
   /**
    * Converts a stored exception to an error. Constructs the registered class with the stored arguments, or a plain
    * `TaskError` if no class is registered or its constructor throws. In both cases the error has the fields of

@@ -14,6 +14,8 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** Header of a message that resumes a job under a new id. It lists the job's earlier ids, newest first. */
 export const RESUMES_HEADER = 'celeriac_resumes';
+/** Header of a call that a job's step has sent. If the called task is a job, it gets this owner. */
+export const OWNER_HEADER = 'celeriac_owner';
 export const METADATA_HEADER = 'metadata';
 export const METADATA_KEYWORD = '_job_metadata';
 export const ORIGINAL_KEYWORD = 'original_job_id';

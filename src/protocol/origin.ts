@@ -4,6 +4,7 @@
  *
  *   event                 continues  next message's id           what it inherits
  *   retry, snooze         yes        the same                    position and unique key, if its key is the same
+ *   suspension            yes        the same                    the same. It is a snooze that keeps its message (waits.ts)
  *   replace, by one task  yes        the same                    the same, and the permit
  *   replace, by a canvas  yes        the same, in the last part  the callers that wait for the outcome. A part with the
  *                                                                same unique key is next in line for that key
@@ -42,7 +43,7 @@ export const RERUN_HEADER = 'celeriac_rerun';
 export const SAME_KEY_HEADER = 'celeriac_same_key';
 
 /** Header that is true after `task.snooze()`, which leaves `retries` unchanged. */
-const SNOOZED_HEADER = 'celeriac_snoozed';
+export const SNOOZED_HEADER = 'celeriac_snoozed';
 
 /** Header with the hash of a call's first attempt, to which its stored steps belong (features/jobs/store/call.ts). */
 export const CALL_HEADER = 'celeriac_call';

@@ -12,6 +12,7 @@ import { optionTable, resolveTaskOptions, type OptionTable } from './options/tab
 import { checkKeyArguments, type TaskDefinition } from './task.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
+import { isBuiltinTask } from '../protocol/builtin-tasks.ts';
 
 type Options = Readonly<Record<string, unknown>>;
 type Annotations = readonly Readonly<Record<string, unknown>>[];
@@ -39,7 +40,7 @@ export function annotated(definition: TaskDefinition, setting: unknown, appTable
 /** Returns the `*` options that apply to a task. */
 function wildcardOptions(entries: Annotations, name: string, table: OptionTable): Options {
   const options = pick(entries, '*', table);
-  if (!name.startsWith('celery.')) return options;
+  if (!isBuiltinTask(name)) return options;
   return Object.fromEntries(Object.entries(options).filter(([option]) => !table.get(option)?.skipsBuiltins));
 }
 

@@ -6,8 +6,7 @@ import { NotRegisteredError } from '../errors.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { optionTable, type OptionTable } from './options/table.ts';
 import { type TaskDefinition } from './task.ts';
-
-const isBuiltin = (name: string): boolean => name.startsWith('celery.');
+import { isBuiltinTask } from '../protocol/builtin-tasks.ts';
 
 export class TaskRegistry implements Iterable<TaskDefinition> {
   /** The options that the app's tasks accept. */
@@ -31,7 +30,7 @@ export class TaskRegistry implements Iterable<TaskDefinition> {
   register(definition: TaskDefinition): void {
     const before = this.#definitions.get(definition.name);
     this.#definitions.set(definition.name, definition);
-    if (before !== undefined && before.handler !== definition.handler && !isBuiltin(definition.name))
+    if (before !== undefined && before.handler !== definition.handler && !isBuiltinTask(definition.name))
       this.#onReplaced(definition.name);
   }
 
@@ -60,7 +59,7 @@ export class TaskRegistry implements Iterable<TaskDefinition> {
    */
   names(options: { readonly builtins?: boolean } = {}): string[] {
     const names = [...this.#definitions.keys()].sort();
-    return options.builtins === true ? names : names.filter((name) => !isBuiltin(name));
+    return options.builtins === true ? names : names.filter((name) => !isBuiltinTask(name));
   }
 
   get size(): number {

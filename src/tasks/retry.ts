@@ -8,7 +8,7 @@ import { CircuitOpenError, EncodeError } from '../errors.ts';
 import { type TaskContext } from './context/context.ts';
 import { requestRetry } from './context/request-retry.ts';
 import { isOneOf } from './outcome/failure.ts';
-import type { RunOutcome } from './outcome/outcome.ts';
+import { isSuspended, type RunOutcome } from './outcome/outcome.ts';
 import type { TaskRequest } from './outcome/request.ts';
 import { type ResolvedTaskOptions } from './options/table.ts';
 import { argumentsWithoutJob } from '../protocol/job-message.ts';
@@ -96,7 +96,7 @@ export function nextArguments(
 
 /** Adds the request's current arguments to a retry outcome, so that the next attempt gets the handler's changes. */
 export function withArguments(outcome: RunOutcome, request: TaskRequest, parameters: readonly Parameter[]): RunOutcome {
-  if (outcome.kind !== 'retry' || isForwarder(request.task)) return outcome;
+  if (outcome.kind !== 'retry' || isSuspended(outcome) || isForwarder(request.task)) return outcome;
   return { ...outcome, plan: { ...outcome.plan, ...nextArguments(outcome.plan, request, parameters) } };
 }
 

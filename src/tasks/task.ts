@@ -12,7 +12,8 @@ import { type Middleware } from './context/middleware.ts';
 import type { TaskHooks } from './options/options.ts';
 import { resolveTaskOptions, type OptionTable, type ResolvedTaskOptions } from './options/table.ts';
 import { hasRun, instanceOf } from './context/handler.ts';
-import { circuitBreaker } from './context/breaker.ts';
+import { breakerPolicy } from './context/breaker.ts';
+import { untilCut } from './context/cut.ts';
 import { cachedRun, type NamedArguments } from './context/caching.ts';
 import { collectHooks, hasEndHooks } from './hooks.ts';
 import { acceptsJobKeyword, keyParameters, readParameters, type Parameter } from './arguments/parameters.ts';
@@ -105,12 +106,12 @@ export function defineTask(
   };
   const runs = (named: NamedArguments, unbound = call): Pick<TaskDefinition, 'run' | 'runWith'> => {
     const run: TaskDefinition['run'] = isBound
-      ? (context, bound) => call(context, ...bound)
-      : (_context, bound) => unbound(...bound);
+      ? (context, bound) => untilCut(context, () => call(context, ...bound))
+      : (context, bound) => untilCut(context, () => unbound(...bound));
     const runWith = ({ cache, circuitBreaker: breakerOptions }: ResolvedTaskOptions): TaskDefinition['run'] => {
       const cached = cache === undefined ? run : cachedRun(name, cache, named, run);
       if (breakerOptions === undefined) return cached;
-      const breaker = circuitBreaker(name, breakerOptions === true ? {} : breakerOptions);
+      const breaker = breakerPolicy(name, breakerOptions === true ? {} : breakerOptions);
       return (context, bound) => breaker.run(() => cached(context, bound));
     };
     return { run: runWith(resolved), runWith };

@@ -18,6 +18,7 @@ import {
   isPause,
   isReject,
   isRetry,
+  isSuspension,
   sentReplacement,
   type Retry,
 } from './outcome/predicates.ts';
@@ -171,7 +172,7 @@ function bindAndCall(definition: TaskDefinition, context: TaskContext, args: Arg
  */
 function finalErrorOf(definition: TaskDefinition, context: TaskContext, thrown: unknown): unknown {
   const finalError = retriedOrThrown(definition, context, thrown);
-  return isRetry(finalError)
+  return isRetry(finalError) && !isSuspension(finalError)
     ? (retryEncodeError(finalError, context.request, definition.parameters) ?? finalError)
     : finalError;
 }

@@ -26,6 +26,7 @@ import { TaskContext } from '../app/context.ts';
 import { failedCall } from '../features/jobs/run/child-calls.ts';
 import { Journal } from '../features/jobs/run/journal.ts';
 import { decodeResult, encodeResult } from '../features/jobs/run/step-result.ts';
+import { storeError } from '../features/jobs/run/stored-error.ts';
 import { STANDARD_KEYS } from '../features/jobs/store/keys.ts';
 import { Progress } from '../features/jobs/store/call-progress.ts';
 import { omitDefaults } from '../tasks/arguments/defaults.ts';
@@ -42,7 +43,11 @@ export interface RunTaskOptions<Args extends readonly unknown[] = readonly unkno
   readonly request?: Partial<TaskRequest>;
   /** Initial checkpoint data, as if an earlier run had saved it. */
   readonly checkpoint?: unknown;
-  /** Results by step name, as if an earlier run had finished these steps. An Error fails a step that is another task. */
+  /**
+   * Results by step name, as if an earlier run had finished these steps. This also supplies the results of `task.call` and
+   * the values of `task.waitFor`. An Error makes its step throw once. Sleeps are skipped, and any other wait ends the run
+   * with a snooze.
+   */
   readonly steps?: Readonly<Record<string, unknown>>;
   /** Controls `task.signal`. Abort it with an error to test how the task handles being stopped. */
   readonly controller?: AbortController;
@@ -143,13 +148,7 @@ export async function runTask<Args extends readonly unknown[], Result>(
     progress: new Progress({ id, keys: STANDARD_KEYS, values: () => recorded.values, call: () => ANY_CALL }),
     guard: (write) => write(),
   });
-  for (const [name, value] of Object.entries(options.steps ?? {}))
-    if (types.isNativeError(value)) await journal.saveCalls(name, [failedCall(value, request.retries)]);
-    else
-      await journal.saveStep(
-        { name, state: 'completed', attempts: 1, duration: 0, error: null },
-        encodeResult(name, value),
-      );
+  for (const [name, value] of Object.entries(options.steps ?? {})) await supplyStep(journal, context, name, value);
   const outcome = storableOrFailed(await run(definition, context, args, kwargs), context);
   const error = outcome.kind === 'success' ? undefined : lastThrown(context);
   const ending = endingOf(outcome);
@@ -169,6 +168,18 @@ export async function runTask<Args extends readonly unknown[], Result>(
     checkpoint: await checkpoint.load(),
     steps: Object.fromEntries(Array.from(journal.results, ([name, text]) => [name, decodeResult(text)])),
   };
+}
+
+/** Stores the outcome of a step as an earlier run would have. Which kind of step has the name is not known yet. */
+async function supplyStep(journal: Journal, task: TaskContext, name: string, value: unknown): Promise<void> {
+  const { retries } = task.request;
+  if (!types.isNativeError(value))
+    return journal.saveStep(
+      { name, state: 'completed', attempts: 1, duration: 0, error: null },
+      encodeResult(name, value),
+    );
+  await journal.saveNote('calls', name, [failedCall(value, retries)]);
+  await journal.saveNote('failures', name, [{ retries, error: storeError(task.name, value) }]);
 }
 
 const OPTIONS = ['args', 'kwargs', 'request', 'checkpoint', 'steps', 'controller', 'serializer'];

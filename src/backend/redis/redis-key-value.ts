@@ -46,13 +46,16 @@ export class RedisKeyValue implements KeyValue {
   progress(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress> {
     const { key, hash } = address;
     const unless = action.kind === 'write' ? action.unless : undefined;
-    return this.#run(`${key} not ${action.kind === 'read' ? 'read' : 'written'}`, (fullKey) => {
-      const fullAddress = { ...address, key: fullKey(key), hash: fullKey(hash) };
-      const applying = PROGRESS.run(this.#outbox, fullAddress, action, unless?.map(fullKey));
-      // A handler need not await its checkpoint, and may keep the tick from ending.
-      if (action.kind === 'write' && !action.keepsCheckpoint) this.#outbox.flush();
-      return applying;
-    });
+    return this.#run(
+      `${key} not ${action.kind === 'read' || action.kind === 'pick' ? 'read' : 'written'}`,
+      (fullKey) => {
+        const fullAddress = { ...address, key: fullKey(key), hash: fullKey(hash) };
+        const applying = PROGRESS.run(this.#outbox, fullAddress, action, unless?.map(fullKey));
+        // A handler need not await its checkpoint, and may keep the tick from ending.
+        if (action.kind === 'write' && !action.keepsCheckpoint) this.#outbox.flush();
+        return applying;
+      },
+    );
   }
 
   async getFields(hash: string): Promise<Readonly<Record<string, string>>> {

@@ -93,6 +93,7 @@ export const PROGRESS = defineScript({
 
 function progressArguments(action: ProgressAction): RedisArgument[] {
   if (action.kind === 'read') return [action.withFields ? '1' : ''];
+  if (action.kind === 'pick') return [...action.names];
   if (action.kind !== 'write') return action.kind === 'extend' ? [action.seconds] : [];
   const { seconds, checkpoint, keepsCheckpoint, drop, fields } = action;
   const args = [seconds, checkpoint, keepsCheckpoint ? '1' : '', drop.length, ...drop];

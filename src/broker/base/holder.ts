@@ -16,6 +16,15 @@ export interface FailedMessage {
   readonly deadLetterQueue: string | null;
 }
 
+/** The message that a suspended task parks in place of the one that it has received. */
+export interface Suspension {
+  /** The serialized envelope. */
+  readonly message: string;
+  readonly awaitedIds: readonly string[];
+  /** True if the received message was acknowledged early, and so has no entry. */
+  readonly isAcknowledged?: boolean;
+}
+
 /**
  * Acknowledges, requeues or stores messages that this process has received. If another worker has meanwhile taken a
  * message over, because this one seemed dead, each method changes nothing and resolves to false.
@@ -29,7 +38,7 @@ export interface Holder {
   ack(field: string): Promise<boolean>;
   /** Requeues a message. @param crashes - the new crash history to store in the message. @defaultValue unchanged */
   requeue(field: string, crashes?: Crashes): Promise<boolean>;
-  park(field: string, queue: string, etaSeconds: number): Promise<boolean>;
+  park(field: string, queue: string, etaSeconds: number, suspension?: Suspension): Promise<boolean>;
   deadLetter(field: string, queue: string, reason: string): Promise<boolean>;
   /** Stores the dead letter of a failed task. @param field - null if the message was already acknowledged. */
   deadLetterFailed(field: string | null, failed: FailedMessage): Promise<boolean>;

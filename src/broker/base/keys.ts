@@ -203,6 +203,16 @@ export class BrokerKeys {
     return this.#own(`parked:${queue}`);
   }
 
+  /** Hash from the delivery tag of a queue's suspended message to the ids of the tasks that it awaits, as JSON. */
+  awaitedTasks(queue: string): string {
+    return this.#own(`awaited-tasks:${queue}`);
+  }
+
+  /** Expiring marker that a worker has recently checked the tasks in `awaitedTasks`. */
+  awaitedSweep(queue: string): string {
+    return this.#own(`awaited-sweep:${queue}`);
+  }
+
   /** The prefix of celeriac's own keys. */
   get own(): string {
     return this.#own('');

@@ -158,6 +158,10 @@ export class Fetcher {
     await this.#inboxes.requeue(this.#inboxes.from(lists));
   }
 
+  get hasParked(): boolean {
+    return !this.#parked.isQuiet;
+  }
+
   /** Ensures that the loop wakes up at the ETA of a message that this worker has just stored in Redis to wait. */
   wakeAt(etaSeconds: number): void {
     if (this.#parked.pollBy(etaSeconds * 1000)) this.#wakeup.notify();

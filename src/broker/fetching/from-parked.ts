@@ -31,7 +31,8 @@ export class FromParked {
     this.#intake = intake;
   }
 
-  get #isQuiet(): boolean {
+  /** True if no poll has found a parked message for a while. */
+  get isQuiet(): boolean {
     return performance.now() - this.#usedAt > QUIET_AFTER_MS;
   }
 
@@ -60,11 +61,11 @@ export class FromParked {
     this.#pollAt = Infinity;
     const numbered = numbering?.requestFor(unacked.instance) ?? '';
     const takeDue = () => TAKE_DUE.run(redis, keys, unacked.instance, queues, count, MAX_CHUNK_BYTES, numbered);
-    const isSentAlone = this.#isQuiet && this.#intake.inFlight.isEmpty && this.#round % QUIET_POLLS_PER_READ !== 0;
+    const isSentAlone = this.isQuiet && this.#intake.inFlight.isEmpty && this.#round % QUIET_POLLS_PER_READ !== 0;
     const { taken, secondsToNext } = await (isSentAlone ? takeDue() : this.#intake.taking(takeDue));
     if (isSentAlone && taken.length > 0) await this.#intake.readRevokes();
     if (taken.length > 0 || secondsToNext !== null) this.#usedAt = performance.now();
-    const pollMs = this.#isQuiet ? QUIET_POLL_MS : POLL_MS;
+    const pollMs = this.isQuiet ? QUIET_POLL_MS : POLL_MS;
     this.pollBy(Date.now() + Math.min(pollMs, (secondsToNext ?? Infinity) * 1000));
     const chunk = taken.map(({ queue, field, entry }) => ({
       field,

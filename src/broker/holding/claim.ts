@@ -8,7 +8,7 @@
  */
 import type { Crashes } from '../../protocol/crashes.ts';
 import { deferred } from '../../util/async/deferred.ts';
-import type { FailedMessage, Holder } from '../base/holder.ts';
+import type { FailedMessage, Holder, Suspension } from '../base/holder.ts';
 import type { Unacked } from './unacked.ts';
 
 export class Claim implements Holder {
@@ -72,8 +72,8 @@ export class Claim implements Holder {
     return (await this.whenReplied) && this.#unacked.requeue(this.field, crashes);
   }
 
-  async park(_field: string, queue: string, etaSeconds: number): Promise<boolean> {
-    return (await this.whenReplied) && this.#unacked.park(this.field, queue, etaSeconds);
+  async park(_field: string, queue: string, etaSeconds: number, suspension?: Suspension): Promise<boolean> {
+    return (await this.whenReplied) && this.#unacked.park(this.field, queue, etaSeconds, suspension);
   }
 
   async deadLetter(_field: string, queue: string, reason: string): Promise<boolean> {

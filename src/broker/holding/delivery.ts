@@ -2,7 +2,7 @@
 import { IllegalStateError } from '../../errors.ts';
 import type { Crashes } from '../../protocol/crashes.ts';
 import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
-import type { FailedMessage, Holder } from '../base/holder.ts';
+import type { FailedMessage, Holder, Suspension } from '../base/holder.ts';
 import { Claim } from './claim.ts';
 import { isDueBy, withPosition } from './position.ts';
 import type { Unacked } from './unacked.ts';
@@ -180,10 +180,13 @@ export class Delivery {
     return this.#holder.requeue(this.field, crashes);
   }
 
-  park(etaSeconds: number): Promise<boolean> {
-    if (isDueBy(etaSeconds, this.position)) this.onSorted = undefined;
-    this.#settle('parked');
-    return this.#holder.park(this.field, this.queue, etaSeconds);
+  /** @param suspension - replaces the message. It is parked even if this one was acknowledged early. */
+  park(etaSeconds: number, suspension?: Suspension): Promise<boolean> {
+    const isAcknowledged = suspension !== undefined && this.#settled === 'acknowledged';
+    if (suspension === undefined && isDueBy(etaSeconds, this.position)) this.onSorted = undefined;
+    if (isAcknowledged) this.#settled = 'parked';
+    else this.#settle('parked');
+    return this.#holder.park(this.field, this.queue, etaSeconds, suspension && { ...suspension, isAcknowledged });
   }
 
   /** Moves the message, unchanged, to the dead letter stream. */

@@ -5,7 +5,7 @@
 import { entryText } from '../../protocol/redelivery.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
-import type { FailedMessage } from '../base/holder.ts';
+import type { FailedMessage, Suspension } from '../base/holder.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { once, type CallId } from '../base/once.ts';
 
@@ -80,6 +80,35 @@ export const PARK = defineScript({
       ]),
     });
   },
+  reply: indexes,
+});
+
+export interface SuspendRequest extends ParkRequest, Suspension {}
+
+/** A worker parks a message that awaits tasks again within an hour, which renews this TTL. */
+const AWAITED_SECONDS = 7200;
+
+/** Parks the messages of suspended tasks. @returns the indexes of those that were not parked */
+export const SUSPEND = defineScript({
+  file: 'broker/holding/lua/suspend.lua',
+  call: (id: CallId, keys: BrokerKeys, instance: string, suspensions: readonly SuspendRequest[]) =>
+    once(id, {
+      keys: [
+        ...holdKeys(keys, instance),
+        ...suspensions.flatMap(({ queue }) => [keys.parked(queue), keys.awaitedTasks(queue)]),
+      ],
+      args: [
+        AWAITED_SECONDS,
+        ...suspensions.flatMap(({ field, queue, etaSeconds, message, isAcknowledged, awaitedIds }) => [
+          field,
+          entryText(message, queue),
+          etaSeconds.toFixed(6),
+          Math.min(1, Math.max(0, etaSeconds - Date.now() / 1000)).toFixed(6),
+          isAcknowledged === true ? '1' : '',
+          awaitedIds.length === 0 ? '' : JSON.stringify(awaitedIds),
+        ]),
+      ],
+    }),
   reply: indexes,
 });
 

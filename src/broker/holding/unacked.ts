@@ -9,7 +9,7 @@ import { markRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { TypedScript } from '../../redis/scripting/script.ts';
 import { Chunker } from '../../util/async/chunker.ts';
-import type { FailedMessage, Holder } from '../base/holder.ts';
+import type { FailedMessage, Holder, Suspension } from '../base/holder.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { CallId } from '../base/once.ts';
 import { IdempotentCalls } from './idempotent-calls.ts';
@@ -22,10 +22,12 @@ import {
   REQUEUE,
   REVEAL,
   DEAD_LETTER,
+  SUSPEND,
   UNDO_ACK,
   type InboxMessage,
   type ParkRequest,
   type RequeueRequest,
+  type SuspendRequest,
   type ValidatedHold,
 } from './scripts.ts';
 
@@ -56,6 +58,7 @@ export interface UnackedOptions {
  * `unpack`.
  */
 const MAX_CHUNK = 500;
+const MAX_CHUNK_CHARACTERS = 4_194_304;
 
 export class Unacked implements Holder {
   readonly instance: string;
@@ -63,6 +66,12 @@ export class Unacked implements Holder {
   readonly #calls: IdempotentCalls;
   readonly #acks = new Chunker({ maxItems: MAX_CHUNK, run: (fields: string[]) => this.#ackAll(fields) });
   readonly #parkings = new Chunker({ maxItems: MAX_CHUNK, run: (parkings: ParkRequest[]) => this.#parkAll(parkings) });
+  readonly #suspensions = new Chunker({
+    maxItems: MAX_CHUNK,
+    maxBytes: MAX_CHUNK_CHARACTERS,
+    weigh: ({ message }: SuspendRequest) => message.length,
+    run: (suspensions) => this.#suspendAll(suspensions),
+  });
   #lastAck = Promise.resolve(true);
   #parking = 0;
   #claimed = 0;
@@ -105,10 +114,11 @@ export class Unacked implements Holder {
    * Leaves the message in `unacked`, owned by no worker, until `etaSeconds` (a Unix time). Any celeriac worker of
    * `queue` can then take it.
    */
-  async park(field: string, queue: string, etaSeconds: number): Promise<boolean> {
+  async park(field: string, queue: string, etaSeconds: number, suspension?: Suspension): Promise<boolean> {
+    const parking = { field, queue, etaSeconds };
     this.#parking += 1;
     try {
-      return await this.#parkings.add({ field, queue, etaSeconds });
+      return await (suspension ? this.#suspensions.add({ ...parking, ...suspension }) : this.#parkings.add(parking));
     } finally {
       this.#parking -= 1;
       this.#options.onParked();
@@ -118,6 +128,14 @@ export class Unacked implements Holder {
   async #parkAll(parkings: ParkRequest[]): Promise<boolean[]> {
     const fields = parkings.map(({ field }) => field);
     return this.#ended(fields, await this.#calls.run(PARK, this.instance, parkings));
+  }
+
+  async #suspendAll(suspensions: SuspendRequest[]): Promise<boolean[]> {
+    const refused = new Set(await this.#calls.run(SUSPEND, this.instance, suspensions));
+    return suspensions.map(({ field, isAcknowledged }, i) => {
+      if (isAcknowledged !== true) this.#options.onEnded(field, !refused.has(i));
+      return !refused.has(i);
+    });
   }
 
   /** Moves the message, unchanged, to the dead letter stream. */
@@ -201,6 +219,7 @@ export class Unacked implements Holder {
   async idle(): Promise<void> {
     await this.#acks.idle();
     await this.#parkings.idle();
+    await this.#suspensions.idle();
   }
 
   /** Reads messages for requeuing, in chunks that are not empty and fit into one call. */

@@ -104,6 +104,10 @@ export function oneOf<T extends string>(
   };
 }
 
+export function jsonValue(text: string): unknown {
+  return json(text, `JSON, as true, 5 or '"text"'`);
+}
+
 export function jsonList(text: string): unknown[] {
   const expected = "a JSON list, as '[1, 2]'";
   const value = json(text, expected);

@@ -4,11 +4,12 @@ import { JOB_STATUSES, type JobStatus } from '../../features/jobs/store/status.t
 import type { Job } from '../../manager/job.ts';
 import type { JobLogLine, JobManager } from '../../manager/manager.ts';
 import { printable } from '../../log/celery-log-lines.ts';
-import { pastDateTime, oneOf, wholeNumber } from '../base/options.ts';
+import { pastDateTime, jsonValue, oneOf, wholeNumber } from '../base/options.ts';
 import { printableJson, print, printJson, warn } from '../base/printing.ts';
 import { exportCommand, importCommand } from './jobs-archive.ts';
 import { withJobs } from './with-jobs.ts';
 import type { JobStep } from '../../features/jobs/store/journal-fields.ts';
+import type { JobWaiting } from '../../features/jobs/store/job-waiting.ts';
 
 interface JsonFlag {
   readonly json?: boolean;
@@ -59,6 +60,7 @@ export function jobsCommand(): Command {
     .addCommand(
       actionCommand('cancel', 'Cancel a job, and delete its checkpoint.', async (manager, id) => manager.cancelJob(id)),
     )
+    .addCommand(sendCommand())
     .addCommand(forgetCommand())
     .addCommand(logsCommand())
     .addCommand(exportCommand())
@@ -130,10 +132,11 @@ function showCommand(): Command {
         printJson(toJson(job));
         return;
       }
-      const { steps, ...fields } = toJson(job);
+      const { steps, waiting: _waiting, ...fields } = toJson(job);
       for (const [name, value] of Object.entries(fields)) {
         if (value !== null) print(`${name}: ${typeof value === 'string' ? printable(value) : printableJson(value)}`);
       }
+      if (job.waiting != null) print(formatWaiting(job.waiting));
       if (steps.length > 0) print('steps:');
       for (const step of job.steps ?? []) print(`  ${formatStep(step)}`);
     });
@@ -154,6 +157,24 @@ function actionCommand(
       if (json === true) printJson((await apiSchemas()).toJson(job));
       else print(`${printable(job.jobId)}  ${job.isPauseRequested ? 'running, asked to pause' : job.status}`);
     });
+}
+
+function sendCommand(): Command {
+  return new Command('send')
+    .description('Send a value to a job, for its step task.waitFor.')
+    .argument('<job-id>', 'id of the job')
+    .argument('<name>', 'name of the step')
+    .argument('[value]', 'the value as JSON (default: null)', (text) => ({ value: jsonValue(text) }))
+    .addHelpText('after', `\nExample:\n  $ celeriac -A ./tasks.mjs jobs send ${EXAMPLE_ID} approval true\n`)
+    .action(
+      async (id: string, name: string, given: { value: unknown } | undefined, _flags: unknown, command: Command) => {
+        const { jobId, isAwaited, isRepeated } = await withJobs(command, (manager) =>
+          manager.sendToJob(id, name, given?.value),
+        );
+        print(printable(`Job ${jobId} ${isRepeated ? 'already had' : 'has received'} the value "${name}".`));
+        if (!isAwaited && !isRepeated) warn('No step waits for it now. If that is unexpected, check the name.');
+      },
+    );
 }
 
 function forgetCommand(): Command {
@@ -215,13 +236,19 @@ function formatJob({ jobId, status, createdAt, taskName, jobType, userId }: Job)
     .trimEnd();
 }
 
-function formatStep({ name, state, attempts, duration, error, taskId }: JobStep): string {
+function formatWaiting({ steps, until }: JobWaiting): string {
+  const names = steps.map(({ name, kind }) => `${name} (${kind})`).join(', ');
+  return printable(`waiting: ${names || 'for its next attempt'}${until === null ? '' : `, until ${until}`}`);
+}
+
+function formatStep({ name, state, attempts, duration, error, taskId, until }: JobStep): string {
   const parts = [
     name.padEnd(16),
     state.padEnd(11),
     `attempts=${attempts}`,
     duration === null ? '' : `${duration}s`,
     ...(taskId === undefined ? [] : [`task=${taskId}`]),
+    ...(until === undefined || state !== 'running' ? [] : [`until=${until}`]),
     error ?? '',
   ];
   return printable(parts.join('  ').trimEnd());

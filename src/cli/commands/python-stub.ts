@@ -12,6 +12,7 @@ import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_CANTCREAT } from '../base/exit-codes.ts';
 import { jsonArray, jsonObject } from '../base/options.ts';
 import { print, printJson } from '../base/printing.ts';
+import { isBuiltinTask } from '../../protocol/builtin-tasks.ts';
 
 interface StubFlags {
   readonly output?: string;
@@ -49,7 +50,7 @@ export function pythonStubCommand(): Command {
 function tasksOf({ registry }: Celeriac): StubTask[] {
   return registry
     .names()
-    .filter((name) => !name.startsWith('celery.'))
+    .filter((name) => !isBuiltinTask(name))
     .map((name) => ({ name, queue: registry.get(name).options.queue ?? null }));
 }
 

@@ -38,6 +38,7 @@ import { serverFacts, serverFindings } from './server.ts';
 import { settingsFindings } from './settings.ts';
 import { unackedFacts, unackedFindings } from './unacked.ts';
 import { visibilityFindings, visibilityTimeouts } from './visibility.ts';
+import { isBuiltinTask } from '../../protocol/builtin-tasks.ts';
 
 /** Connection options that fail fast if a server does not respond. */
 const CONNECTION = { connectTimeoutMs: 3000, retryOnConnect: false, busyLimitMs: 3000 } as const;
@@ -64,7 +65,7 @@ export async function examineSetup(app: Celeriac, replyTimeoutSeconds: number, r
   const { config } = app;
   const settings = brokerSettings(config, 'write');
   const { target, visibilityTimeoutSeconds } = settings;
-  const tasks = [...app.registry].filter(({ name }) => !name.startsWith('celery.'));
+  const tasks = [...app.registry].filter(({ name }) => !isBuiltinTask(name));
   let brokerRunId: string | null = null;
   const beatFindings: Finding[] = [];
   const brokerFindings = await withServer(target, async (redis) => {

@@ -177,14 +177,14 @@ function actionsOf({ id, name, state, queue, task, why, isLostPart }: Situation)
 
 /** Returns the actions that end the task's wait. */
 function remediesOf(
-  { task_id: id, waits_for: waitsFor, queue, place, worker }: Whereabouts,
+  { task_id: id, waits_for: waitsFor, queue, place, worker, waiting_steps: steps }: Whereabouts,
   on: string,
 ): ComponentChildren[] {
   if (waitsFor?.kind === 'recovery' && worker?.is_alive === false) return [<Requeue id={id} on={on} />];
   if (queue === null) return [];
   if (waitsFor?.kind === 'queue-resume')
     return [<Action label="Resume the queue" on={queue} run={() => post(path`cluster/queues/${queue}/resume`)} />];
-  const isParked = waitsFor?.kind === 'time' && place === 'scheduled' && worker === null;
+  const isParked = waitsFor?.kind === 'time' && place === 'scheduled' && worker === null && steps === undefined;
   return isParked ? [StartNow, Reschedule].map((Move) => <Move tasks={[{ id, queue }]} on={on} />) : [];
 }
 

@@ -5,18 +5,17 @@
  * still fail, and because the `task-sent` of a prompt rerun would be taken for a late one of the failed run.
  */
 import type { EventDispatcher } from '../../events/dispatcher.ts';
+import { OWN_ROUTING_KEY } from '../../events/event.ts';
 import type { ReceivedEvent } from '../../events/receiver.ts';
 import { eventTimeMs, MAX_NAME_LENGTH } from './changes.ts';
 import type { Change, TaskFacts } from './record.ts';
 
 const EVENT_TYPE = 'celeriac-sending';
-/** The recorder subscribes only to `task.*`. The type is outside that group, or Flower would show it as a state. */
-const ROUTING_KEY = 'task.celeriac';
 const CAPACITY = 100_000;
 
 /** Resolves once the event is published, so that it arrives before those of the worker. */
 export function announceSend(events: EventDispatcher, taskId: string, queue?: string): Promise<void> {
-  events.sendCustom(EVENT_TYPE, { uuid: taskId, queue: queue ?? null }, ROUTING_KEY);
+  events.sendCustom(EVENT_TYPE, { uuid: taskId, queue: queue ?? null }, OWN_ROUTING_KEY);
   return events.idle();
 }
 

@@ -2,6 +2,7 @@
  * Converts task events to the state changes that the history stores. Events can come from any sender, so every field is
  * validated.
  */
+import { SUSPENDED_EVENT } from '../../events/event.ts';
 import type { ReceivedEvent } from '../../events/receiver.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { cutText } from '../../util/values/cut-text.ts';
@@ -14,6 +15,7 @@ const STATES: ReadonlyMap<string, HistoryState> = new Map([
   ['task-sent', 'PENDING'],
   ['task-received', 'RECEIVED'],
   ['task-started', 'STARTED'],
+  [SUSPENDED_EVENT, 'STARTED'],
   ['task-retried', 'RETRY'],
   ['task-succeeded', 'SUCCESS'],
   ['task-failed', 'FAILURE'],
@@ -62,6 +64,7 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean, secretNa
   const id = idString(event['uuid']);
   if (state === undefined || typeof id !== 'string' || id === '' || id.length > MAX_NAME_LENGTH) return null;
   const change = [id, state, eventTimeMs(event), cutText(event.hostname, MAX_NAME_LENGTH)] as const;
+  if (event.type === SUSPENDED_EVENT) return [...change, { isSuspended: true }];
   if (state === 'STARTED') {
     const eta = event['celeriac_eta'];
     return typeof eta === 'string' ? [...change, { eta: cutText(eta, MAX_NAME_LENGTH) }] : change;

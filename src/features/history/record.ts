@@ -105,6 +105,8 @@ export interface TaskStep {
   readonly retries?: number;
   /** True if no event has reported this step. Its worker may then be empty. */
   readonly isDerived?: boolean;
+  /** True for the start of a run that has ended because it had only waits left. */
+  readonly isSuspended?: boolean;
   /** The task's name at this step, if it has had another one since, because it replaced itself. */
   readonly name?: string;
   /** The task's queue at this step, if it has been sent to another one since. */
@@ -135,7 +137,14 @@ export interface TaskRecord extends TaskFacts {
 }
 
 /** A task event in the compact form in which it is stored. */
-export type Change = readonly [id: string, state: HistoryState, atMs: number, worker: string, facts?: TaskFacts];
+export type Change = readonly [
+  id: string,
+  state: HistoryState,
+  atMs: number,
+  worker: string,
+  /** With `isSuspended`, the change is no start, but the end of that worker's last run. */
+  facts?: TaskFacts & { readonly isSuspended?: true },
+];
 
 /**
  * Maximum number of state changes kept per task. If a task keeps retrying, the first and the most recent ones are kept.
@@ -152,6 +161,7 @@ const MAX_DELAY_MS = 2000;
 export function applyChange(known: TaskRecord | undefined, change: Change, recordedAtMs = 0): TaskRecord {
   const [id, state, atMs, worker, facts] = change;
   const record = known ?? { id, state, atMs, worker: null, steps: [] };
+  if (facts?.isSuspended === true) return suspend(record, change, recordedAtMs);
   const { exception, retries } = facts ?? {};
   const step: TaskStep = {
     state,
@@ -182,8 +192,34 @@ export function applyChange(known: TaskRecord | undefined, change: Change, recor
     delete record.exception;
     delete record.traceback;
   }
+  if (record.reason === 'suspended') explainSuspension(record);
   if (record.revokeReason !== undefined) explainRevoke(record);
   return record;
+}
+
+function suspend(record: TaskRecord, [, state, atMs, worker]: Change, recordedAtMs: number): TaskRecord {
+  const { steps } = record;
+  // The start may have left the history, or have been lost.
+  if (steps.length === 0) steps.push({ state, atMs, worker });
+  const at = steps.findLastIndex((step) => step.state === state && step.worker === worker);
+  const start = steps[at];
+  if (start !== undefined) steps[at] = { ...start, isSuspended: true };
+  record.recordedAtMs = recordedAtMs;
+  explainSuspension(record);
+  return record;
+}
+
+function explainSuspension(record: TaskRecord): void {
+  if (currentStep(record.steps)?.isSuspended === true) Object.assign(record, explained('suspended'));
+  else if (record.reason === 'suspended') {
+    delete record.reason;
+    delete record.note;
+  }
+}
+
+/** Returns true if a worker is running the task, as far as the history knows. */
+export function isRunning({ state, reason }: Pick<TaskRecord, 'state' | 'reason'>): boolean {
+  return state === 'STARTED' && reason !== 'suspended';
 }
 
 function explainRevoke(record: TaskRecord): void {

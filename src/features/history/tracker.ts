@@ -72,9 +72,13 @@ export class Tracker {
     for (const change of changes) {
       const [id, state, atMs, , facts] = change;
       const known = changed.get(id) ?? this.#take(id);
+      // A suspension and the start after it belong to one attempt.
+      const isSameAttempt =
+        state === 'STARTED' && (facts?.isSuspended === true || known?.record.reason === 'suspended');
       const task = applyChange(known?.record, change, nowMs);
       const tracked = known ?? { record: task, wasFailed: false, waits: new Waits() };
       changed.set(id, tracked);
+      if (isSameAttempt) continue;
       const kind = KINDS[state];
       const seconds = state === 'SUCCESS' ? facts?.runtime : undefined;
       if (kind !== undefined) observation.occurrences.push({ kind, atMs: counted(atMs), task, seconds });

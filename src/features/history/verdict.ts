@@ -8,6 +8,7 @@ const NOTES = {
   'dead-letter': 'Its message is a dead letter.',
   'holder-died': 'Worker {worker} died. The message waits to be delivered again.',
   held: 'A worker holds its message.',
+  suspended: 'It waits for another task, a time or a value, and uses no slot.',
   'retry-waits': 'The message of its next attempt waits.',
   queued: 'Its message is in its queue.',
   dequeued: 'Its message has left its queue, and waits to start.',

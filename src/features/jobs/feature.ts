@@ -1,7 +1,9 @@
 /** Attaches jobs to the app and to the runs of tasks. */
 import type { Feature } from '../../client/feature.ts';
+import { SEND_TO_JOB } from '../../protocol/builtin-tasks.ts';
 import { METADATA_HEADER, resumedIds, RESUMES_HEADER } from '../../protocol/job-message.ts';
 import { cleanupCompletedJobs, healthCheck } from './maintenance.ts';
+import { sendToJob } from './send-to-job.ts';
 import { jobKeys } from './store/keys.ts';
 import { isCanvasMember, sentJobRegistrar } from './sent-jobs.ts';
 import { JOB_OPTIONS } from './options.ts';
@@ -16,6 +18,12 @@ export const jobs: Feature = {
       run: (days, statuses) => cleanupCompletedJobs(app, days, statuses),
     },
     { name: 'celery.health_check', params: [], run: () => healthCheck(app) },
+    {
+      name: SEND_TO_JOB,
+      params: ['job_id', 'name', 'value?'],
+      options: { acksLate: true, rejectOnWorkerLost: true },
+      run: (id, name, value) => sendToJob(app, id, name, value),
+    },
   ],
 
   sending(app, { configured }) {

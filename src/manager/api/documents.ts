@@ -21,6 +21,16 @@ const scope = z
   .optional()
   .describe('Its values for celeriac_scope_headers. Absent if it has none, or if its message is not available');
 
+const waitKind = z.enum(['call', 'sleep', 'value']);
+const waitingSteps = z.array(
+  z.object({
+    name: z.string(),
+    kind: waitKind,
+    task_id: z.string().optional().describe('For a call, the id of the other task'),
+    until: nullableString.describe('When the sleep ends or the wait times out'),
+  }),
+);
+
 export const JobDocument = z
   .object({
     job_id: z.string(),
@@ -40,12 +50,23 @@ export const JobDocument = z
           name: z.string(),
           state: z.enum(STEP_STATES),
           attempts: z.int(),
-          duration: z.number().nullable().describe('Seconds that the last attempt took'),
+          duration: z.number().nullable().describe('Seconds that the last attempt took, including its waits'),
           error: nullableString,
           task_id: z.string().optional().describe('For a step that runs another task, the id of its last call'),
+          kind: waitKind.optional().describe('What the step waits for. Absent for a function'),
+          started_at: z.string().optional().describe('When the last attempt started'),
+          until: z.string().optional().describe('When the sleep ends or the wait times out'),
+          parent: z.string().optional().describe('The name of the step around this one'),
         }),
       )
       .describe('The last 1,000 started steps. Empty in lists, and once the job is completed or cancelled'),
+    waiting: z
+      .object({
+        steps: waitingSteps.describe('The first 100 steps that wait. Empty after a retry or a snooze'),
+        until: nullableString.describe('When the job runs again at the latest'),
+      })
+      .nullable()
+      .describe('Set while a running job waits between two runs'),
     result: z.unknown(),
     result_omitted: z
       .boolean()
@@ -70,6 +91,14 @@ export const JobDocument = z
     problems: z.array(z.object({ key: z.string(), message: z.string() })),
   })
   .meta({ id: 'Job' });
+
+export const SentValueDocument = z
+  .object({
+    job_id: z.string().describe('The job that has the value. It is another one if the given job was resumed'),
+    awaited: z.boolean().describe('False if no step waits for the value now'),
+    repeated: z.boolean().describe('True if the job already had the same value under this name'),
+  })
+  .meta({ id: 'SentValue' });
 
 export const JobListDocument = z
   .object({
@@ -188,6 +217,7 @@ export const WhereaboutsDocument = z
     consumers: z.array(z.string()).nullable().describe('The workers that consume its queue'),
     worker: z.object({ name: z.string(), is_alive: z.boolean().nullable() }).nullable(),
     waits_for: WaitsFor.nullable(),
+    waiting_steps: waitingSteps.optional().describe('If the task is suspended, the first 100 of its steps that wait'),
     will_be_discarded: z.enum(['revoked', 'expired']).nullable(),
     dead_letter: z.object({ id: z.string(), reason: z.string() }).nullable(),
     resumed_as: nullableString,

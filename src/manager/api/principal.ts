@@ -2,6 +2,7 @@
 import { ForbiddenError } from '../../errors.ts';
 import { globToRegExp } from '../../util/values/glob.ts';
 import type { Job } from '../job.ts';
+import { SEND_TO_JOB } from '../../protocol/builtin-tasks.ts';
 
 export type Role = 'admin' | 'viewer' | 'user';
 
@@ -65,8 +66,9 @@ export function taskRule(names: readonly string[]): TaskRule {
     isOfBuiltIns: name.startsWith(BUILT_IN_PREFIX),
     regExp: globToRegExp(name),
   }));
-  return ({ role }, taskName) => {
-    const needsBuiltInPattern = role !== 'admin' && taskName.startsWith(BUILT_IN_PREFIX);
+  return (principal, taskName) => {
+    if (taskName === SEND_TO_JOB) mustBeAdmin(principal, 'sending a value to a job');
+    const needsBuiltInPattern = principal.role !== 'admin' && taskName.startsWith(BUILT_IN_PREFIX);
     if (
       patterns.some(
         ({ isOfBuiltIns: isBuiltInPattern, regExp }) =>

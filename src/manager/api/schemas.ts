@@ -114,10 +114,11 @@ export function toJson(job: Job): z.output<typeof JobDocument> {
     eta: job.eta,
     progress: job.progress,
     result: job.result ?? null,
-    steps: (job.steps ?? []).map(({ taskId, ...step }) => ({
-      ...step,
-      ...(taskId === undefined ? {} : { task_id: taskId }),
+    steps: (job.steps ?? []).map(({ startedAt, ...step }) => ({
+      ...withTaskId(step),
+      ...(startedAt === undefined ? {} : { started_at: startedAt }),
     })),
+    waiting: job.waiting == null ? null : { steps: job.waiting.steps.map(withTaskId), until: job.waiting.until },
     result_omitted: job.isResultOmitted === true,
     error: job.error,
     metadata: job.metadata,
@@ -130,6 +131,10 @@ export function toJson(job: Job): z.output<typeof JobDocument> {
     worker: job.worker,
     problems: [...job.problems],
   };
+}
+
+function withTaskId<Step extends { readonly taskId?: string }>({ taskId, ...step }: Step) {
+  return { ...step, ...(taskId === undefined ? {} : { task_id: taskId }) };
 }
 
 /**

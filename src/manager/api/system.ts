@@ -13,6 +13,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { CommandBudget, PACES } from '../command-budget.ts';
 import { BoundQueues } from './bound-queues.ts';
 import { Workers } from './workers.ts';
+import { isBuiltinTask } from '../../protocol/builtin-tasks.ts';
 
 export interface QueueState {
   readonly name: string;
@@ -52,7 +53,7 @@ export class System {
   /** Returns the names of the tasks registered in this app or on any worker, except Celery's built-in tasks. */
   async tasks(): Promise<readonly string[]> {
     const names = new Set([...this.#app.registry.names(), ...(await this.workers.tasks())]);
-    return [...names].filter((name) => name !== '' && !name.startsWith('celery.')).sort();
+    return [...names].filter((name) => name !== '' && !isBuiltinTask(name)).sort();
   }
 
   /**

@@ -144,7 +144,7 @@ function stateOf(task: TaskRecord): Pick<UnfinishedTask, 'state' | 'worker' | 'n
 
 /** True if a worker had the task, and has not reported what followed. */
 function isLeftOpen(step: TaskStep, next: TaskStep | undefined): boolean {
-  if (step.state !== 'STARTED' && step.state !== 'RECEIVED') return false;
+  if ((step.state !== 'STARTED' && step.state !== 'RECEIVED') || step.isSuspended === true) return false;
   if (next === undefined || next.worker !== step.worker || next.isDerived === true) return true;
   return next.state === 'RECEIVED' || next.state === 'PENDING' || next.state === step.state;
 }

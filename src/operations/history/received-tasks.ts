@@ -33,7 +33,10 @@ export function receivedTasks(process: WorkerProcess, past: Past): ReceivedTask[
     const step = task.steps[at];
     if (step === undefined || byId.has(task.id)) continue;
     // A run can end without an event, as after Ignore.
-    const isRunning = step.state === 'STARTED' && (task.steps[at + 1]?.atMs ?? Infinity) >= process.lastSeenMs;
+    const isRunning =
+      step.state === 'STARTED' &&
+      step.isSuspended !== true &&
+      (task.steps[at + 1]?.atMs ?? Infinity) >= process.lastSeenMs;
     const stage = isRunning ? 'running' : step.state === 'RECEIVED' ? 'waiting' : 'ended';
     byId.set(task.id, { task, stage, atMs: step.atMs });
   }

@@ -4,6 +4,7 @@ import { explained, isRevokeReason, type StateReason } from '../../features/hist
 import { ABSENT_STATES } from '../base/past.ts';
 import { isTaken, isWaiting, type Evidence } from './evidence.ts';
 import { isLaterAttempt } from '../../protocol/origin.ts';
+import { waitsOf } from '../../protocol/waits.ts';
 
 export interface Verdict {
   readonly state: HistoryState;
@@ -37,6 +38,7 @@ const RULES: readonly (readonly [applies: (evidence: Evidence) => boolean, Concl
   [(e) => !e.report && !isWaiting(e.message) && outcomeOf(e) === 'FAILURE',   asStored],
   [(e) => !e.report && e.message?.place === 'dead-letter',                    is('FAILURE', 'dead-letter', lastWorker)],
   [(e) => !e.report && isTaken(e.message) && e.run?.hasStarted === true,      is('STARTED', 'held', runner)],
+  [(e) => e.message !== undefined && waitsOf(e.message.envelope) !== null,    is('STARTED', 'suspended', lastWorker)],
   [(e) => isLaterAttempt(e.message?.envelope.headers ?? {}),                  is('RETRY', 'retry-waits', reporter)],
   [(e) => !e.report && e.message?.place === 'queued',                         is('PENDING', 'queued', noWorker)],
   [(e) => e.report !== undefined || e.message !== undefined,                  is('RECEIVED', 'dequeued', reporter)],
@@ -68,6 +70,7 @@ export function deriveState(evidence: Evidence): Verdict | null {
   const verdict = RULES.find(([applies]) => applies(evidence))?.[1](evidence) ?? null;
   // The stored result can have a reason that the event lacks.
   if (task === undefined || (isRevokeReason(verdict?.reason) && !isRevokeReason(task.reason))) return verdict;
+  if (verdict?.reason === 'suspended' && task.reason !== 'suspended') return verdict;
   const { state, worker, reason, note = null } = task;
   const isKnown = verdict === null || (verdict.state === state && !ABSENT_STATES.has(state));
   return isKnown ? { state, worker, reason, note } : verdict;

@@ -29,6 +29,8 @@ function sentences(facts: Facts, hasUnsentRerun: boolean): { summary: Text; advi
       summary: `${subject} has failed, and a client has begun a rerun but has not sent it.`,
       advice: `Run it again: celeriac tasks rerun ${taskId}`,
     };
+  if (willBeDiscarded === null && facts.waitingSteps !== undefined)
+    return { summary: `${subject} is suspended in queue "${facts.queue ?? ''}".`, advice: advice(facts) };
   if (willBeDiscarded === null)
     return { summary: say`${subject} ${where(facts)}${obstacle(facts)}.`, advice: advice(facts) };
   const fate = willBeDiscarded === 'revoked' ? 'was revoked' : 'has expired';

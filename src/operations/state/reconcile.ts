@@ -3,7 +3,7 @@
  * so such a task is surveyed. If the verdict contradicts its events, that is a finding.
  */
 import type { Finding } from '../../features/history/findings.ts';
-import { OPEN_STATES, type TaskRecord } from '../../features/history/record.ts';
+import { isRunning, OPEN_STATES, type TaskRecord } from '../../features/history/record.ts';
 import { isSameVerdict } from '../../features/history/verdict.ts';
 import { Fleet } from '../base/fleet.ts';
 import { ABSENT_STATES } from '../base/past.ts';
@@ -52,7 +52,7 @@ export class StateChecker {
       const last = this.#checkedAt.get(task.id);
       if (last !== undefined) checkedAt.set(task.id, last);
       if (!isDue(task, last, now, maxPauseOf(task))) continue;
-      (task.state === 'STARTED' || last === 0 ? running : others).push(task.id);
+      (isRunning(task) || last === 0 ? running : others).push(task.id);
     }
     this.#checkedAt = checkedAt;
     await Promise.all([this.#checkIn(this.#running, running), this.#checkIn(this.#others, others)]);
@@ -60,7 +60,7 @@ export class StateChecker {
 
   /** Checks a task that a caller has requested by id, unless it was checked a moment ago. */
   async checkOne(task: TaskRecord): Promise<void> {
-    const maxPause = task.state === 'STARTED' ? QUIET_MS : 15_000;
+    const maxPause = isRunning(task) ? QUIET_MS : 15_000;
     if (isCheckable(task) && isDue(task, this.#checkedAt.get(task.id), Date.now(), maxPause))
       await this.#check([task.id], this.#running.maxMessages);
   }
@@ -108,8 +108,9 @@ function isCheckable({ state }: TaskRecord): boolean {
   return OPEN_STATES.has(state) || ABSENT_STATES.has(state);
 }
 
-function maxPauseOf({ state }: TaskRecord): number {
-  if (state === 'STARTED') return 10_000;
+function maxPauseOf(task: TaskRecord): number {
+  const { state } = task;
+  if (isRunning(task)) return 10_000;
   if (state === 'PAUSED') return 30_000;
   return state === 'IGNORED' || state === 'LOST' || state === 'REJECTED' ? Infinity : 300_000;
 }

@@ -4,6 +4,7 @@ import type { HistoryState } from '../../features/history/record.ts';
 import type { StateReason } from '../../features/history/verdict.ts';
 import type { CountedPhrase } from '../base/counted-text.ts';
 import type { TASK_PLACES } from '../base/task-places.ts';
+import type { WaitingStep } from '../../protocol/waits.ts';
 
 /**
  * Where `app.why()` has found a task. `limited` means that it waits for a limit, its turn or a unique key. `scheduled`
@@ -164,6 +165,8 @@ export interface Whereabouts {
   readonly worker: { readonly name: string; readonly isAlive: boolean | null } | null;
   /** The reason why the task has not started, or null if it is not waiting or the reason is not known. */
   readonly waitsFor: WaitsFor | null;
+  /** Set if the task is suspended: the first 100 of its steps that wait. `waitsFor` then has their earliest end, if any. */
+  readonly waitingSteps?: readonly WaitingStep[];
   /** Set if the task's message still exists but will be discarded by the worker that receives it. */
   readonly willBeDiscarded: 'revoked' | 'expired' | null;
   /** If the task is a dead letter, the id to pass to `app.deadLetters` and the reason. */

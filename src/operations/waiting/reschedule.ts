@@ -14,6 +14,7 @@ import { timeIn } from '../base/message-times.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { search } from './waiting-actions.ts';
 import { isEarly } from './waiting-task.ts';
+import { waitsOf } from '../../protocol/waits.ts';
 
 export interface StartWaitingOptions {
   /** The task's queue. It shortens the search for its message. @defaultValue all queues */
@@ -44,6 +45,7 @@ export interface RescheduleReport extends StartReport {
 /** Python cannot read a later time, in some time zones. */
 const MAX_ETA_MS = Date.UTC(9999, 11, 30);
 const MAX_ATTEMPTS = 10;
+const SUSPENDED = 'it is suspended, and goes on when one of its waits has ended. "celeriac why" names them';
 
 /**
  * Changes only the task's time. Limits, unique keys and its expiry still apply to it.
@@ -107,6 +109,7 @@ async function findScheduled(
   let reason: string | null = null;
   for await (const hits of search(ports, [id], queue, ['held', 'parked', 'limited'])) {
     for (const { message, text } of hits) {
+      if (message.place === 'parked' && waitsOf(message.envelope) !== null) return SUSPENDED;
       if (message.place === 'parked' && isEarly(message)) return { message, text };
       reason = whyNotMovable(message);
     }
@@ -148,6 +151,8 @@ async function outlastWait(ports: OperationsPorts, id: string, etaMs: number): P
   const { record } = await store.readOne(id);
   if (record === null) return;
   if (record.startedAt === null) await store.setRecord(id, { eta: String(etaMs) });
+  if (record.waiting != null)
+    await store.setRecord(id, { waiting: JSON.stringify({ steps: [], until: new Date(etaMs).toISOString() }) });
   await store.extendTtl(id, etaMs);
 }
 

@@ -10,6 +10,7 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { ArgumentMask } from '../base/secret-arguments.ts';
 import type { WAITING_STATES } from '../base/task-places.ts';
 import { scopeField } from '../../protocol/scope.ts';
+import { waitsOf } from '../../protocol/waits.ts';
 
 export type WaitingState = (typeof WAITING_STATES)[number];
 
@@ -67,8 +68,9 @@ export function describeWaiting(message: Browsed['message'], config: Config, mas
   const [args = null, kwargs = null] = reprs.map(
     (text) => text && maskedText(text, MAX_TEXT_LENGTH, config.celeriacSecretNames),
   );
-  const etaMs = etaMsOf(message);
-  const canStart = isEarly(message) && message.place === 'parked';
+  const waits = waitsOf(message.envelope);
+  const etaMs = waits === null ? etaMsOf(message) : waits.untilMs;
+  const canStart = isEarly(message) && message.place === 'parked' && waits === null;
   const sentMs = sentAtMs(properties['delivery_tag']);
   const states = {
     queued: 'queued',

@@ -1,6 +1,7 @@
-/** Explains a task that is snoozed because its steps wait for other tasks. */
-import { parseStep, STEP_PREFIX, waitsForTask } from '../../features/jobs/store/journal-fields.ts';
-import { jobKeys } from '../../features/jobs/store/keys.ts';
+/** Explains a suspended task by the steps that wait. */
+import { PENDING, READY_STATES } from '../../protocol/states.ts';
+import type { WaitingStep } from '../../protocol/waits.ts';
+import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { whyAdvice } from '../state/advice.ts';
 import type { Whereabouts } from '../state/task-location.ts';
@@ -8,23 +9,48 @@ import type { Whereabouts } from '../state/task-location.ts';
 const MAX_LISTED_STEPS = 3;
 
 export async function withAwaitedSteps(ports: OperationsPorts, found: Whereabouts): Promise<Whereabouts> {
-  const { taskId, place, state, waitsFor, willBeDiscarded } = found;
-  if ((place !== 'scheduled' && state !== 'RETRY') || willBeDiscarded !== null) return found;
-  // Without a result backend or the permission to read the key, there are no steps.
-  const fields = await (
-    await ports.backend()
-  ).values
-    .getFields(jobKeys(ports.config).results(taskId))
-    .catch(() => ({}));
-  const steps = Object.entries(fields)
-    .flatMap(([field, text]) => (field.startsWith(STEP_PREFIX) ? (parseStep(text) ?? []) : []))
-    .filter(waitsForTask);
+  const { taskId, waitingSteps: steps = [], willBeDiscarded } = found;
   const [first] = steps;
-  if (first === undefined) return found;
-  const listed = steps
-    .slice(0, MAX_LISTED_STEPS)
-    .map((step) => `Its step "${step.name}" waits for task ${step.taskId}.`);
-  const more = steps.length > listed.length ? [`Further steps that wait: ${steps.length - listed.length}.`] : [];
-  const advice = waitsFor?.kind === 'time' ? whyAdvice(first.taskId) : found.advice;
-  return { ...found, summary: [found.summary, ...listed, ...more].join(' '), advice };
+  if (first === undefined || willBeDiscarded !== null) return found;
+  const listed = steps.slice(0, MAX_LISTED_STEPS);
+  const sentences = listed.map((step) => `Its step "${step.name}" ${describeWait(step)}.`);
+  if (steps.length > listed.length) sentences.push('Further steps wait too.');
+  const unstored = await findUnstored(ports, listed);
+  if (unstored !== undefined)
+    sentences.push(`Task ${unstored.taskId} has ended with state ${unstored.state}, but has stored no result.`);
+  const advice = found.advice ?? (unstored === undefined ? adviceFor(taskId, first) : UNSTORED_ADVICE);
+  return { ...found, summary: [found.summary, ...sentences].join(' '), advice };
+}
+
+export const UNSTORED_ADVICE =
+  "Give the called task's workers the same result_backend, and declare that task with ignore_result=False. Then cancel and restart the job, or send the task that waits again";
+
+function describeWait({ kind, taskId, until }: WaitingStep): string {
+  if (kind === 'sleep') return `sleeps until ${until ?? ''}`;
+  return `waits for ${kind === 'call' ? `task ${taskId ?? ''}` : 'a value'}${until === null ? '' : `, until ${until} at the latest`}`;
+}
+
+function adviceFor(id: string, { kind, name, taskId = '' }: WaitingStep): string | null {
+  if (kind === 'call') return whyAdvice(taskId);
+  return kind === 'value'
+    ? `Send the value: celeriac jobs send ${id} '${name.replaceAll("'", String.raw`'\''`)}' JSON`
+    : null;
+}
+
+/** Returns a call whose end the history has recorded, although the result backend knows nothing of it. */
+async function findUnstored(
+  ports: OperationsPorts,
+  steps: readonly WaitingStep[],
+): Promise<{ readonly taskId: string; readonly state: string } | undefined> {
+  const backend = await ports.backend();
+  for (const { taskId } of steps) {
+    if (taskId === undefined || !backend.isEnabled) continue;
+    // A worker stores a result before it reports the end, so the history is read first.
+    const past: Past = await ports.pastAbout(taskId)();
+    const state = past.task(taskId)?.state ?? '';
+    if (!READY_STATES.has(state)) continue;
+    const [meta] = await backend.fetchMany([taskId]);
+    if (!(meta instanceof Error) && meta?.status === PENDING) return { taskId, state };
+  }
+  return undefined;
 }

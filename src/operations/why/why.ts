@@ -26,9 +26,10 @@ import { schedulerOf } from '../base/worker-reports.ts';
 import type { StoredState } from '../state/stored-state.ts';
 import { deriveState, type Verdict } from '../state/derive.ts';
 import type { Facts, WaitsFor, Whereabouts, WhyOptions } from '../state/task-location.ts';
-import { slotOrToken, waitReason, type Waiting } from './wait-reason.ts';
+import { slotOrToken, waitReason } from './wait-reason.ts';
 import { hasExpired } from '../base/expiry.ts';
 import { scopeField } from '../../protocol/scope.ts';
+import { waitsOf } from '../../protocol/waits.ts';
 
 type Located = Pick<Facts, 'place'> & Partial<Facts>;
 
@@ -136,11 +137,18 @@ class TaskLocator {
   }
 
   /** Returns what the message is waiting for, in the order in which an operator would have to remove the causes. */
-  async #waitReason(message: QueuedMessage | DeferredMessage, consumers: readonly string[]): Promise<Waiting> {
+  async #waitReason(message: QueuedMessage | DeferredMessage, consumers: readonly string[]): Promise<Located> {
     const { redis, settings } = this.#ports;
     const isPaused = (await new PausedQueues(redis, settings.keys).get(message.queue)) !== null;
     const asked = new QueueConsumers(this.#ports, this.#fleet, message, isPaused ? [] : consumers);
     const own = await waitReason(this.#ports, message, () => asked.obstacles());
+    const waits =
+      own.waitsFor.kind === 'time' && own.waitsFor.until.getTime() > Date.now() && waitsOf(message.envelope);
+    // The time at which a suspended message is due may only be that of its next check.
+    if (waits) {
+      const waitsFor = waits.untilMs === null ? null : ({ kind: 'time', until: new Date(waits.untilMs) } as const);
+      return { ...own, waitsFor, waitingSteps: waits.steps };
+    }
     if (own.waitsFor.kind === 'time' && own.waitsFor.until.getTime() > Date.now()) return own;
     if (isPaused) return { ...own, waitsFor: { kind: 'queue-resume' } };
     const takers = message.place === 'queued' ? consumers : this.#fleet.celeriacConsumersOf(message.queue);

@@ -4,7 +4,7 @@ import { mayBeMinified, type Parameter } from './parameters.ts';
 
 const CONTEXT_NAMES = /^(?:task|self|ctx|context)$/u;
 /** Matches a call of one of the context's methods. The arguments in a message have no such methods. */
-const CONTEXT_CALL = /([\w$]+)\.(?:retry|updateState|progress|step|snooze|sendEvent)\(/gu;
+const CONTEXT_CALL = /([\w$]+)\.(?:retry|updateState|progress|step|waitFor|snooze|sendEvent)\(/gu;
 const CONTEXT_MEMBER = /([\w$]+)\.(?:request|logger|signal|checkpoint|app)\./gu;
 
 /** Returns the hint if the first parameter of an unbound handler is named or used like the context. */

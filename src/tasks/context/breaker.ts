@@ -6,6 +6,8 @@
 import { CircuitOpenError } from '../../errors.ts';
 import { isOneOf, type ErrorKind } from '../outcome/failure.ts';
 import { isIgnore, isPause, isReject, isRetry } from '../outcome/predicates.ts';
+import { findCurrentTask } from './context.ts';
+import { cutReason, never, untilCut } from './cut.ts';
 
 /** When a circuit breaker opens, and for how long. */
 export interface CircuitBreakerOptions {
@@ -36,6 +38,24 @@ export interface CircuitBreaker {
  * ```
  */
 export function circuitBreaker(name: string, options: CircuitBreakerOptions = {}): CircuitBreaker {
+  const policy = breakerPolicy(name, options);
+  return {
+    run: <Result>(work: () => Result | PromiseLike<Result>) => {
+      const task = findCurrentTask();
+      if (task === undefined) return policy.run(work);
+      // If the task is suspended during the test call, a half-open breaker would wait for that call forever.
+      return policy
+        .run<Result>(() => untilCut(task, work) as PromiseLike<Result>)
+        .catch((error: unknown) => {
+          if (error !== undefined && error === cutReason(task)) return never();
+          throw error;
+        });
+    },
+  };
+}
+
+/** Creates a breaker that passes every error on, for use around a whole handler. */
+export function breakerPolicy(name: string, options: CircuitBreakerOptions): CircuitBreaker {
   const { failures = 5, resetAfter = 60, errors } = options;
   let policy: Promise<{ execute: <Result>(work: () => Result | PromiseLike<Result>) => Promise<Result> }> | undefined;
   const createPolicy = async () => {

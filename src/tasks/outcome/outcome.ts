@@ -133,3 +133,8 @@ export type RunOutcome =
   | RevokedOutcome;
 
 export type Outcome = RunOutcome | TimeoutOutcome | LostOutcome;
+
+/** Returns true for the snooze that ends a run with only waits left. It is no retry to hooks, monitors or metrics. */
+export function isSuspended(outcome: { readonly kind: string; readonly plan?: RetryPlan } | null): boolean {
+  return outcome?.plan?.waits !== undefined;
+}

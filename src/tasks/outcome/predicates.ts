@@ -4,6 +4,7 @@
  * Counterpart: TaskPredicate and its children in celery/exceptions.py (5.6.3).
  */
 import { CeleriacError, shareErrorClasses } from '../../errors.ts';
+import type { Waits } from '../../protocol/waits.ts';
 import { readSafely } from './failure.ts';
 
 export abstract class TaskPredicate extends CeleriacError {}
@@ -24,6 +25,8 @@ export interface RetryPlan {
   readonly options: RetryMessageOptions;
   /** Set if the task has called `task.snooze()`. */
   readonly snooze?: SnoozeOptions;
+  /** Set if the snooze is a suspension, because the run had only waits left. @internal */
+  readonly waits?: Waits;
 }
 
 /** Options of `task.snooze()`. */
@@ -179,6 +182,10 @@ export function describeReason(reason: unknown): string {
 
 export function isRetry(thrown: unknown): thrown is Retry {
   return readSafely(thrown, 'code') === 'CELERIAC_RETRY';
+}
+
+export function isSuspension(thrown: unknown): boolean {
+  return isRetry(thrown) && thrown.plan.waits !== undefined;
 }
 
 export function isIgnore(thrown: unknown): thrown is Ignore {

@@ -8,7 +8,7 @@ import type { Channel } from '../../broker/channel.ts';
 import type { Demand } from '../../broker/fetching/demand.ts';
 import { plainRevoke } from '../../tasks/context/abort-run.ts';
 import { needsEndCallbacks } from '../../tasks/hooks.ts';
-import type { Outcome } from '../../tasks/outcome/outcome.ts';
+import { isSuspended, type Outcome } from '../../tasks/outcome/outcome.ts';
 import type { Pool } from '../pool/base/pool.ts';
 import { applyRequestChanges } from '../request/apply-changes.ts';
 import type { Request } from '../request/request.ts';
@@ -401,8 +401,8 @@ function finalOutcome(request: Request, outcome: Outcome, { stages, state }: Dis
     return { kind: 'rejected', reason: 'the worker lost its lease', requeue: true, runtimeSeconds };
   // The task was revoked while it ran, and now asks for a retry. Normally the retry is discarded on arrival, because
   // its ID is in the set of revoked IDs. That set is limited in age and size and has dropped this ID, so end the task
-  // as revoked here instead.
-  if (outcome.kind === 'retry' && request.isRevoked && !state.isRevoked(request.headers))
+  // as revoked here instead. A suspended message would not arrive until a wait has ended.
+  if (outcome.kind === 'retry' && request.isRevoked && (isSuspended(outcome) || !state.isRevoked(request.headers)))
     return { kind: 'revoked', reason: 'revoked', signum: null };
   return outcome;
 }

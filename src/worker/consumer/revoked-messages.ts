@@ -16,6 +16,7 @@ import type { Request } from '../request/request.ts';
 import type { WorkerFeature } from '../settling/features.ts';
 import type { CoreGates } from '../gates/core-gates.ts';
 import type { Uses } from '../gates/components.ts';
+import { isSuspended } from '../../tasks/outcome/outcome.ts';
 
 export interface RevokedMessagesPorts extends Uses<
   'state' | 'rateLimits' | 'channel' | 'pool' | 'broker' | 'logger' | 'signal'
@@ -77,7 +78,8 @@ export class RevokedMessages implements WorkerFeature {
    * missed it in transit.
    */
   left({ end, headers }: Request): void {
-    if (end === null && this.#ports.state.isRevoked(headers)) this.#search.searchFor([headers.id]);
+    if ((end === null || isSuspended(end)) && this.#ports.state.isRevoked(headers))
+      this.#search.searchFor([headers.id]);
   }
 
   #isRevoked({ taskId, envelope, queue }: DeferredMessage): boolean {

@@ -2,6 +2,7 @@
  * A message is in transit from its fetch until it is reserved or parked, and no listing shows it. In Celery that step is
  * synchronous, so a program that sends a task and then inspects the worker expects to see it.
  */
+import type { Suspension } from '../../broker/base/holder.ts';
 import type { Channel } from '../../broker/channel.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { withTimeout } from '../../util/async/with-timeout.ts';
@@ -23,13 +24,13 @@ export class Transit {
     this.#ports = ports;
   }
 
-  /** Leaves a message in Redis, owned by no worker, until its ETA (Unix seconds). */
-  readonly park = async (delivery: Delivery, etaSeconds: number): Promise<void> => {
+  /** Leaves a message in Redis, owned by no worker, until its ETA (Unix seconds). Resolves to false if it was not parked. */
+  readonly park = async (delivery: Delivery, etaSeconds: number, suspension?: Suspension): Promise<boolean> => {
     const { channel } = this.#ports;
     channel.backpressure?.parking(delivery);
-    this.#lastPark = delivery.park(etaSeconds);
-    await this.#lastPark;
+    const isParked = await (this.#lastPark = delivery.park(etaSeconds, suspension));
     channel.wakeAt(etaSeconds);
+    return isParked;
   };
 
   /** Waits briefly for the messages that are in transit now. Never rejects. */

@@ -19,6 +19,7 @@ import { command, isTruthy, ANY_KWARGS, type CommandTable } from './command.ts';
 import { itemsOf, keysOf } from './python-types.ts';
 import { requestInfo } from './request-info.ts';
 import type { DeferredTasks } from './scheduled.ts';
+import { isBuiltinTask } from '../../protocol/builtin-tasks.ts';
 
 export interface TaskCommandPorts {
   readonly state: WorkerState;
@@ -54,7 +55,7 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
       const given = isTruthy(taskinfoitems) ? itemsOf(requested) : DEFAULT_ITEMS;
       const items = given.filter((item): item is string => typeof item === 'string' && !item.startsWith('_'));
       return [...types.values()]
-        .filter(({ definition }) => isTruthy(builtins) || !definition.name.startsWith('celery.'))
+        .filter(({ definition }) => isTruthy(builtins) || !isBuiltinTask(definition.name))
         .map((type) => describe(type, items, ports))
         .sort();
     },

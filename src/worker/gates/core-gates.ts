@@ -13,7 +13,7 @@ type Shared = Uses<
 
 export interface CoreGatesPorts extends Shared {
   readonly observer: TaskObserver | undefined;
-  readonly park: (delivery: Delivery, etaSeconds: number) => Promise<void>;
+  readonly park: (delivery: Delivery, etaSeconds: number) => Promise<unknown>;
 }
 
 export class CoreGates {
@@ -104,7 +104,7 @@ export class CoreGates {
    * Finishes `work` in the background, then calls the hook `left`. The request no longer needs a slot, so the worker
    * can fetch other messages meanwhile.
    */
-  #finishInBackground(request: Request, what: string, work: Promise<void>): typeof LATER {
+  #finishInBackground(request: Request, what: string, work: Promise<unknown>): typeof LATER {
     const { background, features } = this.#ports;
     background.run(
       what,

@@ -2,7 +2,7 @@
  * Counts tasks for the Prometheus metrics. Recording a task costs one Map lookup and a few additions. The counts are
  * converted to Prometheus format only on a scrape.
  */
-import type { Outcome } from '../../tasks/outcome/outcome.ts';
+import { isSuspended, type Outcome } from '../../tasks/outcome/outcome.ts';
 import type { Request } from '../request/request.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 
@@ -79,7 +79,7 @@ export class TaskCounters implements TaskObserver {
 
   ended(request: Request, outcome: Outcome): void {
     const stats = this.#statsOf(request.headers.task);
-    stats.count(STATUS[outcome.kind]);
+    if (!isSuspended(outcome)) stats.count(STATUS[outcome.kind]);
     const seconds = 'runtimeSeconds' in outcome ? outcome.runtimeSeconds : sinceStart(request);
     if (seconds !== null) stats.duration.observe(seconds);
   }

@@ -6,7 +6,7 @@
  */
 import { sentAtMs } from '../../broker/base/delivery-tag.ts';
 import type { EventDispatcher } from '../../events/dispatcher.ts';
-import type { EventFields } from '../../events/event.ts';
+import { OWN_ROUTING_KEY, SUSPENDED_EVENT, type EventFields } from '../../events/event.ts';
 import { toAwareIsoString } from '../../protocol/values/iso8601.ts';
 import { followersOf } from '../../protocol/followers.ts';
 import type { TaskEmbed, TaskHeaders } from '../../protocol/task-message.ts';
@@ -117,6 +117,11 @@ export class TaskEvents {
   /** @param exception - the repr of the error that caused the retry, or `None` if there was none. */
   retried(request: Request, exception: string, traceback: string | null): void {
     this.#send(request, 'task-retried', { exception, traceback: traceback ?? '' });
+  }
+
+  /** Reports that a run has ended with only waits left. Celery's monitors ignore this event, and keep showing STARTED. */
+  suspended({ type, id }: Request): void {
+    if (this.isEnabled(type)) this.#events.sendCustom(SUSPENDED_EVENT, { uuid: idToWrite(id) }, OWN_ROUTING_KEY);
   }
 
   /**

@@ -9,6 +9,7 @@ import type { RequestOutcome } from '../request/end.ts';
 import type { Request } from '../request/request.ts';
 import { workerLost } from './terminated.ts';
 import { poisonError } from './poison.ts';
+import { isSuspended } from '../../tasks/outcome/outcome.ts';
 
 export function settledOf({ lateError, startedAt }: Request, end: RequestOutcome, maxCrashes: number): Settled {
   if (lateError instanceof Error) return { status: 'failed', error: lateError };
@@ -22,7 +23,7 @@ function statusOf(end: RequestOutcome, maxCrashes: number): Settled {
     case 'success':
       return { status: 'succeeded' };
     case 'retry':
-      return { status: 'failed' };
+      return { status: isSuspended(end) ? 'other' : 'failed' };
     case 'rejected':
       return { status: end.requeue ? 'other' : 'failed' };
     case 'failure': {

@@ -7,6 +7,7 @@
  *   success     SUCCESS        ack                 this file; success-in-canvas.ts first sends the follow-up tasks
  *   failure     FAILURE        ack, or drop *      failure.ts; includes results that are not serializable
  *   retry       RETRY          ack                 retry.ts; once the new message is in Redis, before the hooks
+ *   suspended   none           park                a retry with waits, which features/jobs/worker/wait-gate.ts takes over
  *   ignored     none           ack                 this file
  *   paused      none           ack                 this file; only without jobs, which otherwise take this outcome over
  *   rejected    FAILURE        drop                rejected.ts
@@ -37,7 +38,7 @@ import { ACCUMULATE } from '../../protocol/forwarding.ts';
 import { accumulated } from '../canvas/accumulated.ts';
 import { signals } from '../../signals/signals.ts';
 import { needsEndCallbacks } from '../../tasks/hooks.ts';
-import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
+import { isSuspended, type SuccessOutcome } from '../../tasks/outcome/outcome.ts';
 import type { RequestOutcome } from '../request/end.ts';
 import { isInstrumented } from '../../tasks/tracing/instruments.ts';
 import type { Request } from '../request/request.ts';
@@ -129,7 +130,7 @@ export class Settlement {
       if (isInstrumented()) await ports.report?.(request, settledOf(request, outcome, ports.maxCrashes));
       // This is in `finally` so that `taskPostrun` is sent even if storing the outcome threw. Receivers that got
       // `taskPrerun` for this run rely on it to see the run finish.
-      const state = POSTRUN_STATE[outcome.kind];
+      const state = isSuspended(outcome) ? 'SUSPENDED' : POSTRUN_STATE[outcome.kind];
       if (state !== undefined && request.startedAt !== null && signals.taskPostrun.isListened)
         await ports.finish(request, { kind: 'over', state });
     }

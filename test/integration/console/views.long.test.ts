@@ -41,7 +41,7 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     const limits = { name: 'customers', concurrency: 2, by: 'customer' };
     app.task('render', { limits }, (customer: string) => released.then(() => customer));
     app.task('order', { bind: true, job: true }, (task) =>
-      task.step('pack', app.signature('echo', { args: [1] }).set({ queue: 'packing' })),
+      task.call('pack', app.signature('echo', { args: [1] }).set({ queue: 'packing' })),
     );
     await storePast();
     api = await startJobApi(url, { beatScheduler, celeriacManagerRateLimit: 0 });

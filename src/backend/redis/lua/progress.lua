@@ -3,11 +3,12 @@
 -- KEYS   1 checkpoint, 2 hash, 3... for write, keys that prevent it if one exists
 -- ARGV   1 the call ('' for the one in front), 2 '1' if it moves to the front, 3 the action, and then for
 --          read     4 '1' to read the fields too
+--          pick     4... the fields to read
 --          write    4 minimum TTL, 5 checkpoint, 6 '1' to keep an existing one, 7 number of fields to delete,
 --                   8... those fields, and then the fields and values to set
 --          extend   4 minimum TTL
 --          clear, disown   nothing
--- Reply  for read { checkpoint or nil, { field, value, ... } }, otherwise { nil, {}, 1 if a write was prevented }
+-- Reply  for read and pick { checkpoint or nil, { field, value, ... } }, otherwise { nil, {}, 1 if a write was prevented }
 --- @include "redis/lua/chunks.lua"
 --- @include "backend/redis/lua/progress-of-call.lua"
 
@@ -65,6 +66,18 @@ if action == 'read' then
   end
   if prefix == FRONT then return { redis.call('GET', key), found } end
   return { redis.call('HGET', hash, prefix), found }
+end
+
+if action == 'pick' then
+  local found = {}
+  for i = 4, #ARGV do
+    local text = redis.call('HGET', hash, prefix .. ARGV[i])
+    if text then
+      found[#found + 1] = ARGV[i]
+      found[#found + 1] = text
+    end
+  end
+  return { false, found }
 end
 
 if action == 'write' then

@@ -54,7 +54,7 @@ export async function setupLimits(parts: SetupPorts, jobs: Jobs): Promise<LimitG
     tasks: [...types.keys()],
     tokens: rateLimits,
     memorySeconds: config.celeriacNeighbourMemory,
-    currentJob: async (id) => (await jobs.gate?.current(id)) ?? null,
+    currentJob: async (id) => (await jobs.runs?.current(id)) ?? null,
     isUnknownEverywhere: (queue, task) => parts.peers?.otherTasks.isUnregistered(queue, task) === true,
     lost: (permits) => background.run('aborting tasks that lost their permits', gate.abortLostPermits(permits)),
     declined: () => dispatcher.poolChanged(),

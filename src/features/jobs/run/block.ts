@@ -5,40 +5,57 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { SoftTimeLimitExceeded } from '../../../errors.ts';
-import { isPause, isRetry } from '../../../tasks/outcome/predicates.ts';
+import { isPause, isRetry, isSuspension } from '../../../tasks/outcome/predicates.ts';
+import type { Activity } from './activity.ts';
 
 export interface BlockPorts {
   readonly signal: AbortSignal;
-  /** Called when a block has returned before the step with this name. */
-  readonly onEarlyReturn: (name: string) => void;
+  /** Called when a block has returned before one of its steps. */
+  readonly onEarlyReturn: (step: Activity) => void;
+  /** Returns a promise that never settles if the run was cut off, and otherwise undefined. */
+  readonly stopIfCutOff: () => Promise<never> | undefined;
 }
 
-const current = new AsyncLocalStorage<Block>();
+/** Where code is running. */
+export interface Position {
+  readonly block: Block;
+  readonly activity: Activity;
+}
+
+const current = new AsyncLocalStorage<Position>();
 
 export class Block {
   /** Identifies the block in the journal. */
   readonly path: string;
   readonly kind: 'handler' | 'step' | 'item';
+  readonly activity: Activity;
   /** The paths of the lists and cursors that have started in this block. */
   readonly loops: Record<'list' | 'cursor', string[]> = { list: [], cursor: [] };
   readonly #ports: BlockPorts;
   /** This block, and those around it up to the handler. */
   readonly #chain: readonly Block[];
-  readonly #runningSteps = new Map<Promise<unknown>, string>();
+  #failedSteps: Set<string> | undefined;
   #interruption: unknown;
   #hasThrown = false;
 
-  constructor(ports: BlockPorts, kind: Block['kind'] = 'handler', path = '', outer: readonly Block[] = []) {
+  constructor(
+    ports: BlockPorts,
+    activity: Activity,
+    kind: Block['kind'] = 'handler',
+    path = '',
+    outer: readonly Block[] = [],
+  ) {
     this.#ports = ports;
+    this.activity = activity;
     this.kind = kind;
     this.path = path;
     this.#chain = [this, ...outer];
   }
 
-  /** Returns the block of the caller. A task that is called eagerly inside a step inherits its async context, but no block. */
-  get innermost(): Block {
-    const block = current.getStore();
-    return block?.isWithin(this) === true ? block : this;
+  /** Returns the position of the caller. A task that is called eagerly inside a step inherits its async context, but no block. */
+  get caller(): Position {
+    const position = current.getStore();
+    return position?.block.isWithin(this) === true ? position : { block: this, activity: this.activity };
   }
 
   get interruption(): unknown {
@@ -54,16 +71,22 @@ export class Block {
     return [...this.loops.list, ...this.loops.cursor];
   }
 
+  /** The names of the steps that have thrown anywhere inside this step. */
+  get failedSteps(): readonly string[] {
+    return [...(this.#failedSteps ?? [])];
+  }
+
   isWithin(outer: Block): boolean {
     return this.#chain.includes(outer);
   }
 
-  isIn(kind: Block['kind']): boolean {
-    return this.#chain.some((block) => block.kind === kind);
+  /** Returns this block or the nearest one around it that has this kind. */
+  nearest(kind: Block['kind']): Block | undefined {
+    return this.#chain.find((block) => block.kind === kind);
   }
 
-  open(kind: 'step' | 'item', path: string): Block {
-    return new Block(this.#ports, kind, path, this.#chain);
+  open(kind: 'step' | 'item', path: string, activity: Activity): Block {
+    return new Block(this.#ports, activity, kind, path, this.#chain);
   }
 
   /** The first interruption counts, but a retry, snooze or pause may follow a caught soft time limit. */
@@ -82,47 +105,35 @@ export class Block {
     else if (signal.aborted) this.interrupt(signal.reason);
   }
 
+  noteFailedStep(name: string): void {
+    for (const block of this.#chain) if (block.kind === 'step') (block.#failedSteps ??= new Set()).add(name);
+  }
+
+  /** Calls code that belongs to this block, but to another node of the tree. */
+  enter<Result>(activity: Activity, work: () => Result): Result {
+    return current.run({ block: this, activity }, work);
+  }
+
   /** Runs the code of a step or item. Rejects unless that code has run to its end. */
   async run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
-    const { signal } = this.#ports;
+    const { signal, onEarlyReturn, stopIfCutOff } = this.#ports;
+    const { activity } = this;
     try {
-      const result = await current.run(this, work);
-      if (this.#runningSteps.size > 0) await this.awaitStepsAfterReturn();
+      const result = await this.enter(activity, work);
+      const stopped = stopIfCutOff();
+      if (stopped !== undefined) return await stopped;
+      if (activity.hasChildren) await activity.awaitStepsAfterReturn(onEarlyReturn);
       // Many libraries end early and quietly when their signal aborts.
       if (signal.aborted) this.interrupt(signal.reason);
       if (this.#interruption !== undefined) throw this.#interruption as unknown;
       return result;
     } catch (error) {
+      await stopIfCutOff();
       this.noteThrown(error);
       // After an interruption, the other branches go on as far as they can, which the next run need not repeat.
       this.#hasThrown = this.#interruption === undefined;
-      await this.#awaitSteps();
+      await activity.drain(isSuspension(this.#interruption) ? 'suspended' : 'thrown', { awaitsLoops: false });
       throw error;
-    }
-  }
-
-  /** Counts a step as running in this block until the promise settles. */
-  async track<Result>(name: string, step: Promise<Result>): Promise<Result> {
-    this.#runningSteps.set(step, name);
-    try {
-      return await step;
-    } finally {
-      this.#runningSteps.delete(step);
-    }
-  }
-
-  /** Waits for the steps that the block's code has left running, since they may yet be interrupted. */
-  async awaitStepsAfterReturn(): Promise<void> {
-    const [name] = this.#runningSteps.values();
-    if (name !== undefined) this.#ports.onEarlyReturn(name);
-    await this.#awaitSteps();
-  }
-
-  async #awaitSteps(): Promise<void> {
-    while (this.#runningSteps.size > 0) {
-      await Promise.allSettled(this.#runningSteps.keys());
-      // Lets the code after each step start its next one.
-      await new Promise(setImmediate);
     }
   }
 }

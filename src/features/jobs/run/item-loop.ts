@@ -1,8 +1,9 @@
 /** The loop that lists and cursors share: it starts items, stops between them, and orders the saves and progress reports. */
 import { IllegalStateError } from '../../../errors.ts';
 import type { ValueOwner } from '../../../protocol/values/emptied.ts';
-import { isPause, Pause } from '../../../tasks/outcome/predicates.ts';
+import { isPause, isSuspension, Pause } from '../../../tasks/outcome/predicates.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
+import type { Activity } from './activity.ts';
 import { ProgressThrottle } from './progress-throttle.ts';
 
 /** Stores the progress of one list or cursor. */
@@ -20,9 +21,12 @@ export interface LoopPlace {
   /** True inside an item of another loop, which reports the progress. */
   readonly isNested: boolean;
   readonly hasEnded: () => boolean;
-  /** Calls `work` in the block of an item, and returns the paths of the loops that it ran. */
-  readonly inItem: (key: string, work: () => Promise<void>) => Promise<readonly string[]>;
-  readonly dropLoops: (paths: readonly string[]) => Promise<void>;
+  readonly activity: Activity;
+  /** Calls `work` as a part of the loop. */
+  readonly enter: (part: Activity, work: () => Promise<void>) => Promise<void>;
+  /** Calls `work` in the block of an item, and returns the paths under which its loops and steps are stored. */
+  readonly inItem: (key: string, item: Activity, work: () => Promise<void>) => Promise<readonly string[]>;
+  readonly drop: (paths: readonly string[]) => Promise<void>;
 }
 
 type Progress = [current: number, total: number, message: string];
@@ -42,7 +46,7 @@ interface LoopOptions {
 }
 
 interface LoopBody<Entry> {
-  readonly process: (entry: Entry) => Promise<void>;
+  readonly process: (entry: Entry, activity: Activity) => Promise<void>;
   readonly isPauseAsked: () => boolean | Promise<boolean>;
   readonly paused: () => Progress;
   /** Returns true if no item may start until a running one has ended. */
@@ -72,36 +76,52 @@ export class ItemLoop {
     this.#write = write;
   }
 
-  /** Processes all entries. After an error, an abort or a pause request, it waits for the started ones, saves and throws. */
-  async run<Entry>(entries: Iterable<Entry> | AsyncIterable<Entry>, body: LoopBody<Entry>): Promise<void> {
-    const { signal, hasEnded } = this.#ports;
+  /**
+   * Processes all entries. After an error, an abort or a pause request, it waits for the started ones that have work to
+   * do, saves and throws.
+   */
+  async run<Entry>(entries: Iterable<Entry> | AsyncGenerator<Entry>, body: LoopBody<Entry>): Promise<void> {
+    const { signal, hasEnded, activity, enter } = this.#ports;
+    const source = activity.open('source');
     const errors: unknown[] = [];
     let running = 0;
-    let isPaused = false;
+    let isPaused = false as boolean;
     let wake: (() => void) | undefined;
-    const oneEnded = (): Promise<void> => new Promise((resolve) => (wake = resolve));
-    const isBusy = (most: number): boolean => running >= most || (running > 0 && body.isFull?.() === true);
+    const untilFewer = async (most: number): Promise<void> => {
+      source.isBlocked = true;
+      while (errors.length === 0 && (running >= most || (running > 0 && body.isFull?.() === true)))
+        await new Promise<void>((resolve) => (wake = resolve));
+      source.isBlocked = false;
+    };
     const start = async (entry: Entry): Promise<void> => {
+      const item = activity.open('item');
       running += 1;
-      await body.process(entry).catch((error: unknown) => errors.push(error));
+      await body.process(entry, item).catch((error: unknown) => errors.push(error));
       running -= 1;
+      item.close();
       wake?.();
     };
-    try {
+    activity.onAbandon = async () => {
+      // A source that is being read waits itself, and would not return.
+      const closing = source.isBlocked && Symbol.asyncIterator in entries ? entries.return(undefined) : undefined;
+      await Promise.allSettled([closing, this.save(), this.#reports.flush()]);
+    };
+    await enter(source, async () => {
       for await (const entry of entries) {
         isPaused = !signal.aborted && (await body.isPauseAsked());
         signal.throwIfAborted();
-        if (isPaused || errors.length > 0) break;
+        if (isPaused || errors.length > 0) return;
         if (hasEnded()) throw new IllegalStateError('no further item can start: the run of the task has ended');
         void start(entry);
-        while (isBusy(this.#concurrency)) await oneEnded();
-        if (errors.length > 0) break;
+        await untilFewer(this.#concurrency);
+        if (errors.length > 0) return;
       }
-    } catch (error) {
-      errors.push(error);
-    }
-    while (isBusy(1)) await oneEnded();
-    await this.#reports.stop();
+      await untilFewer(1);
+    }).catch((error: unknown) => errors.push(error));
+    source.close();
+    activity.onAbandon = undefined;
+    await activity.drain(errors.some(isSuspension) ? 'suspended' : 'thrown', { awaitsLoops: true });
+    await (errors.some(isSuspension) ? this.#reports.flush() : this.#reports.stop());
     if (!isPaused && errors.length === 0) return;
     await this.save();
     // An item can pause at a step of its own.
@@ -112,27 +132,27 @@ export class ItemLoop {
   }
 
   /**
-   * Runs one item, and returns the paths of the loops inside it. The first failure is noted in the checkpoint.
+   * Runs one item, and returns the paths of what is stored inside it. The first failure is noted in the checkpoint.
    * @param keep - called with the result of an item that has run to its end
    */
   async attempt(
-    item: unknown,
-    key: string,
+    { item, key, activity }: { readonly item: unknown; readonly key: string; readonly activity: Activity },
     work: () => unknown,
     keep: (result: unknown) => void,
   ): Promise<readonly string[]> {
     let result: unknown;
     try {
-      const loops = await this.#ports.inItem(key, async () => void (result = await work()));
+      const paths = await this.#ports.inItem(key, activity, async () => void (result = await work()));
       keep(result);
-      return loops;
+      return paths;
     } catch (error) {
-      if (!isPause(error)) this.#failedItem ??= { failed_item: storable(item), error: errorMessage(error) };
+      if (!isPause(error) && !isSuspension(error))
+        this.#failedItem ??= { failed_item: storable(item), error: errorMessage(error) };
       throw error;
     }
   }
 
-  /** Deletes the progress of the loops inside an item, once a save has recorded that item. */
+  /** Deletes the loops and steps inside an item, once a save has recorded that item. */
   dropAfterSave(paths: readonly string[]): void {
     this.#obsolete.push(...paths);
   }
@@ -142,7 +162,7 @@ export class ItemLoop {
     this.#saving = this.#saving.then(async () => {
       const obsolete = this.#obsolete.splice(0);
       await this.#write(this.#failedItem ?? {});
-      if (obsolete.length > 0) await this.#ports.dropLoops(obsolete);
+      if (obsolete.length > 0) await this.#ports.drop(obsolete);
     });
     return this.#saving;
   }

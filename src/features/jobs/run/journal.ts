@@ -1,44 +1,48 @@
 /** A run's access to its journal, which store/journal-fields.ts describes. It reads the journal once, and writes each change. */
 import { dumps, loads } from '../../../protocol/serializers/json.ts';
-import { writeCheckpoint } from '../store/checkpoint-format.ts';
 import {
-  CALLS_PREFIX,
+  IDLE_FIELD,
   LOOP_PREFIX,
-  OWNER_PREFIX,
+  MAX_SHOWN_STEPS,
+  NOTE_PREFIXES,
   parseStep,
   RESULT_PREFIX,
   STEP_COUNT,
   STEP_PREFIX,
-  type ChildCall,
-  type JobStep,
+  VALUE_PREFIX,
+  type StepNotes,
+  type StepRecord,
 } from '../store/journal-fields.ts';
-import type { Progress } from '../store/call-progress.ts';
 import type { LoopStore } from './item-loop.ts';
+import { JournalWriter, type Changes, type JournalPorts } from './journal-writer.ts';
 
-export interface JournalPorts {
-  readonly taskName: string;
-  readonly progress: Progress;
-  readonly guard: <T>(write: () => Promise<T>) => Promise<T | undefined>;
-}
+type Note = keyof StepNotes;
+type Change = Changes extends Iterable<infer Each> ? Each : never;
 
-/** The fields of one write. `#write` adds to them. */
-type Fields = Record<string, string>;
+const NOTES = Object.keys(NOTE_PREFIXES) as Note[];
 
 export class Journal {
   readonly #ports: JournalPorts;
-  readonly #steps = new Map<string, { readonly field: string; readonly step: JobStep }>();
-  readonly #calls = new Map<string, readonly ChildCall[]>();
+  readonly #writer: JournalWriter;
+  readonly #records = new Map<string, { readonly index: number; readonly step: StepRecord }>();
+  /** The names in `#records`, by index. */
+  readonly #recorded = new Map<number, string>();
   readonly #results = new Map<string, string>();
-  readonly #owners = new Map<string, string>();
+  readonly #values = new Map<string, string>();
+  readonly #notes: { readonly [Kind in Note]?: Map<string, StepNotes[Kind]> } = {};
+  /** The names of the steps in each item, by its path. */
+  readonly #items = new Map<string, Set<string>>();
   /** The fields of each list and cursor, by its path. */
   readonly #loops = new Map<string, Map<string, string>>();
   #stepCount = 0;
+  #lastOrder = 0;
+  #idleMs = 0;
   #mayBePaused = false;
-  #emptyCheckpoint: string | undefined;
   #loading: Promise<void> | undefined;
 
   constructor(ports: JournalPorts) {
     this.#ports = ports;
+    this.#writer = new JournalWriter(ports);
   }
 
   get isUsed(): boolean {
@@ -50,38 +54,48 @@ export class Journal {
     return this.#results;
   }
 
+  /** The encoded values that had been sent to the job when the journal was read, by name. */
+  get values(): ReadonlyMap<string, string> {
+    return this.#values;
+  }
+
+  get idleMs(): number {
+    return this.#idleMs;
+  }
+
   load(): Promise<void> {
     return (this.#loading ??= this.#read());
   }
 
+  /** Returns a value that has been sent by now, or undefined. */
+  async readValue(name: string): Promise<string | undefined> {
+    const field = VALUE_PREFIX + name;
+    return this.#values.get(name) ?? (await this.#ports.progress.readSome([field]))[field];
+  }
+
   /** Forgets what was read, after the stored journal was deleted. */
   reset(): void {
-    this.#results.clear();
-    this.#owners.clear();
-    this.#calls.clear();
-    this.#loops.clear();
+    for (const known of [this.#results, this.#items, this.#loops, ...Object.values(this.#notes)]) known.clear();
   }
 
-  stepOf(name: string): JobStep | undefined {
-    return this.#steps.get(name)?.step;
+  /** Numbers the ends of steps, for their replay. */
+  nextOrder(): number {
+    return (this.#lastOrder += 1);
   }
 
-  calls(): ReadonlyMap<string, readonly ChildCall[]> {
-    return this.#calls;
+  stepOf(name: string): StepRecord | undefined {
+    return this.#records.get(name)?.step;
   }
 
-  /** Records a step's calls. A new call is a new attempt of the step. */
-  async saveCalls(name: string, calls: readonly ChildCall[]): Promise<void> {
-    const known = this.#steps.get(name);
-    const last = calls.at(-1);
-    const fields = { [CALLS_PREFIX + name]: dumps(calls) };
-    this.#calls.set(name, [...calls]);
-    if (known !== undefined && last !== undefined && last.id !== known.step.taskId) {
-      const isNew = !last.isSent && known.step.taskId !== undefined;
-      const step = { ...known.step, taskId: last.id, attempts: known.step.attempts + (isNew ? 1 : 0) };
-      Object.assign(fields, this.#setStep(step));
-    }
-    await this.#write(fields, []);
+  /** Returns one kind of note for all steps that have it, by name. */
+  notes<Kind extends Note>(kind: Kind): ReadonlyMap<string, StepNotes[Kind]> {
+    return this.#notesOf(kind);
+  }
+
+  /** Sets a note of a step, or deletes it if `note` is undefined. */
+  async saveNote<Kind extends Note>(kind: Kind, name: string, note: StepNotes[Kind] | undefined): Promise<void> {
+    const changes = this.#setNote(kind, name, note);
+    if (changes.length > 0) await this.#write(changes);
   }
 
   /** Keeps the result of a step that this run has finished, for another start of the step around it. */
@@ -89,47 +103,32 @@ export class Journal {
     this.#results.set(name, result);
   }
 
-  /** Reserves a step's name for the block at `path`, unless it is already reserved. */
-  async reserveName(name: string, path: string): Promise<void> {
-    await this.load();
-    if (this.#owners.has(name)) return;
-    this.#owners.set(name, path);
-    await this.#write({ [OWNER_PREFIX + name]: path }, []);
-  }
-
-  allowsName(name: string, path: string): boolean {
-    return (this.#owners.get(name) ?? path) === path;
-  }
-
   /**
    * Records the start of a step, unless `pausePoint` throws. The write itself checks for a pause, so `pausePoint` is only
    * called, in an exchange of its own, once that check has found a sign of one.
    */
-  async startStep(step: JobStep, pausePoint: () => Promise<void>): Promise<void> {
-    if (!this.#mayBePaused && (await this.#write(this.#setStep(step), [], true)) === true) return;
+  async startStep(step: StepRecord, notes: Partial<StepNotes>, pausePoint: () => Promise<void>): Promise<void> {
+    const changes = [...this.#setStep(step), ...NOTES.flatMap((kind) => this.#addNote(kind, step.name, notes[kind]))];
+    if (!this.#mayBePaused && (await this.#write(changes, true)) === true) return;
     this.#mayBePaused = true;
     await pausePoint();
-    await this.saveStep(step);
+    await this.#write(changes);
   }
 
   /** Records a step. Its result atomically replaces the progress of its lists and cursors, which `loops` names. */
-  saveStep(step: JobStep, result?: string, loops: readonly string[] = []): Promise<unknown> {
-    const fields = this.#setStep(step);
-    if (result !== undefined) {
-      fields[RESULT_PREFIX + step.name] = result;
-      this.#calls.delete(step.name);
-    }
-    return this.#write(fields, loops);
+  async saveStep(step: StepRecord, result?: string, loops: readonly string[] = []): Promise<void> {
+    const stored: Change[] = result === undefined ? [] : [[RESULT_PREFIX + step.name, result]];
+    await this.#write([...this.#setStep(step), ...stored, ...loops.flatMap((path) => this.#drop(path))]);
   }
 
   /** Returns the store of one list or cursor. */
   loop(path: string): LoopStore {
     const own = LOOP_PREFIX + path;
     const saveWithResults: LoopStore['saveWithResults'] = async (data, results) => {
-      const fields = { [own]: dumps(data) };
-      for (const [id, text] of Object.entries(results)) fields[`${own}\n${id}`] = text;
-      for (const [field, text] of Object.entries(fields)) this.#fieldsOf(path).set(field, text);
-      await this.#write(fields, []);
+      const items = Object.entries(results).map(([id, text]) => [`${own}\n${id}`, text] as const);
+      const changes = [[own, dumps(data)] as const, ...items];
+      for (const [field, text] of changes) this.#fieldsOf(path).set(field, text);
+      await this.#write(changes);
     };
     return {
       load: () => this.load().then(() => loads(this.#fieldsOf(path).get(own) ?? 'null')),
@@ -142,15 +141,67 @@ export class Journal {
     };
   }
 
-  async dropLoops(paths: readonly string[]): Promise<void> {
-    await this.#write({}, paths);
+  hasStepsIn(itemPath: string): boolean {
+    return this.#items.has(itemPath);
   }
 
-  /** Returns the field to write. */
-  #setStep(step: JobStep): Fields {
-    const field = this.#steps.get(step.name)?.field ?? `${STEP_PREFIX}${this.#stepCount++}`;
-    this.#steps.set(step.name, { field, step });
-    return { [field]: JSON.stringify(step) };
+  /** Deletes the progress of the loops with these paths, and the steps in the items with these paths. */
+  async drop(paths: readonly string[]): Promise<void> {
+    await this.#write(paths.flatMap((path) => this.#drop(path)));
+  }
+
+  #drop(path: string): Change[] {
+    const changes: Change[] = [...(this.#loops.get(path)?.keys() ?? [])].map((field) => [field, undefined]);
+    for (const name of this.#items.get(path) ?? []) {
+      this.#results.delete(name);
+      changes.push([RESULT_PREFIX + name, undefined]);
+      // The owner stays, so that a name that was used twice keeps failing.
+      for (const kind of NOTES) if (kind !== 'owner') changes.push(...this.#setNote(kind, name, undefined));
+    }
+    this.#loops.delete(path);
+    this.#items.delete(path);
+    return changes;
+  }
+
+  /** A new record pushes the oldest one out. */
+  #setStep(step: StepRecord): Change[] {
+    const known = this.#records.get(step.name)?.index;
+    const index = known ?? this.#stepCount++;
+    this.#keepRecord(index, step);
+    const changes: Change[] = [[`${STEP_PREFIX}${index}`, JSON.stringify(step)]];
+    const oldest = index - MAX_SHOWN_STEPS;
+    if (known !== undefined || oldest < 0) return changes;
+    this.#records.delete(this.#recorded.get(oldest) ?? '');
+    this.#recorded.delete(oldest);
+    return [...changes, [`${STEP_PREFIX}${oldest}`, undefined]];
+  }
+
+  #keepRecord(index: number, step: StepRecord): void {
+    this.#records.set(step.name, { index, step });
+    this.#recorded.set(index, step.name);
+  }
+
+  #addNote<Kind extends Note>(kind: Kind, name: string, note: StepNotes[Kind] | undefined): Change[] {
+    return note === undefined ? [] : this.#setNote(kind, name, note);
+  }
+
+  #setNote<Kind extends Note>(kind: Kind, name: string, note: StepNotes[Kind] | undefined): Change[] {
+    const field = NOTE_PREFIXES[kind] + name;
+    if (note === undefined) return this.#notes[kind]?.delete(name) === true ? [[field, undefined]] : [];
+    this.#keepNote(kind, name, note);
+    return [[field, typeof note === 'string' ? note : dumps(note)]];
+  }
+
+  #keepNote<Kind extends Note>(kind: Kind, name: string, note: StepNotes[Kind]): void {
+    this.#notesOf(kind).set(name, note);
+    if (kind !== 'item') return;
+    const path = note as string;
+    this.#items.set(path, (this.#items.get(path) ?? new Set<string>()).add(name));
+  }
+
+  #notesOf<Kind extends Note>(kind: Kind): Map<string, StepNotes[Kind]> {
+    const notes = this.#notes as Record<Kind, Map<string, StepNotes[Kind]> | undefined>;
+    return (notes[kind] ??= new Map<string, StepNotes[Kind]>());
   }
 
   #fieldsOf(path: string): Map<string, string> {
@@ -160,30 +211,33 @@ export class Journal {
   }
 
   async #read(): Promise<void> {
-    for (const [field, text] of Object.entries(await this.#ports.progress.readFields())) {
-      if (field === STEP_COUNT) this.#stepCount = Number(text);
-      else if (field.startsWith(RESULT_PREFIX)) this.#results.set(field.slice(RESULT_PREFIX.length), text);
-      else if (field.startsWith(OWNER_PREFIX)) this.#owners.set(field.slice(OWNER_PREFIX.length), text);
-      else if (field.startsWith(CALLS_PREFIX))
-        this.#calls.set(field.slice(CALLS_PREFIX.length), loads(text) as ChildCall[]);
-      else if (field.startsWith(LOOP_PREFIX)) {
-        const [path = ''] = field.slice(LOOP_PREFIX.length).split('\n', 1);
-        this.#fieldsOf(path).set(field, text);
-      } else if (field.startsWith(STEP_PREFIX)) {
-        const step = parseStep(text);
-        if (step !== null) this.#steps.set(step.name, { field, step });
-      }
+    for (const [field, text] of Object.entries(await this.#ports.progress.readFields())) this.#readField(field, text);
+    const ends = [
+      [...this.#records.values()].map(({ step }) => step),
+      ...this.notes('failures').values(),
+      ...this.notes('calls').values(),
+    ];
+    for (const { order = 0 } of ends.flat()) this.#lastOrder = Math.max(this.#lastOrder, order);
+  }
+
+  #readField(field: string, text: string): void {
+    const prefix = field.slice(0, field.indexOf(':', 'celeriac:'.length) + 1);
+    const name = field.slice(prefix.length);
+    const kind = NOTES.find((each) => NOTE_PREFIXES[each] === prefix);
+    if (kind !== undefined)
+      this.#keepNote(kind, name, kind === 'owner' || kind === 'item' ? text : (loads(text) as StepNotes[Note]));
+    else if (field === STEP_COUNT) this.#stepCount = Number(text);
+    else if (field === IDLE_FIELD) this.#idleMs = Number(text) || 0;
+    else if (prefix === RESULT_PREFIX) this.#results.set(name, text);
+    else if (prefix === VALUE_PREFIX) this.#values.set(name, text);
+    else if (prefix === LOOP_PREFIX) this.#fieldsOf(name.split('\n', 1)[0] ?? '').set(field, text);
+    else if (prefix === STEP_PREFIX) {
+      const step = parseStep(text);
+      if (step !== null) this.#keepRecord(Number(name), step);
     }
   }
 
-  /** Resolves to true if the fields were written. */
-  #write(fields: Fields, droppedLoops: readonly string[], unlessPaused = false): Promise<boolean | undefined> {
-    const { progress, taskName, guard } = this.#ports;
-    const drop = droppedLoops.flatMap((path) => [...this.#fieldsOf(path).keys()]);
-    for (const path of droppedLoops) this.#loops.delete(path);
-    fields[STEP_COUNT] = String(this.#stepCount);
-    // Python's job managers resume only a job that has a checkpoint, so store an empty one if there is none.
-    const checkpoint = (this.#emptyCheckpoint ??= writeCheckpoint(taskName, null));
-    return guard(() => progress.write(checkpoint, { keepsCheckpoint: true, fields, drop, unlessPaused }));
+  #write(changes: readonly Change[], unlessPaused = false): Promise<boolean | undefined> {
+    return this.#writer.write([...changes, [STEP_COUNT, String(this.#stepCount)]], unlessPaused);
   }
 }

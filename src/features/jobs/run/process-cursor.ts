@@ -128,10 +128,10 @@ export async function processCursor<Item, Cursor, State>(
     isPauseAsked: () =>
       performance.now() - checkedAt >= PAUSE_CHECK_INTERVAL_MS &&
       ports.isPauseAsked().finally(() => (checkedAt = performance.now())),
-    process: async ({ item, index, cursor: own }) => {
+    process: async ({ item, index, cursor: own }, activity) => {
       if (!skipped.delete(own)) {
         const work = (): unknown => each(item, index, state?.value as State);
-        loop.dropAfterSave(await loop.attempt(item, own, work, () => state?.takeSnapshot()));
+        loop.dropAfterSave(await loop.attempt({ item, key: own, activity }, work, () => state?.takeSnapshot()));
       }
       ahead.set(index, own);
       for (let next = ahead.get(processed); next !== undefined; next = ahead.get(processed)) {

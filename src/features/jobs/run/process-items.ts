@@ -112,11 +112,10 @@ export async function processItems<Item, State>(
   await loop.run(done.remaining(), {
     isPauseAsked: ports.isPauseAsked,
     paused: () => [done.size, total, `Paused after ${done.size} of ${total}`],
-    process: async (index) => {
+    process: async (index, activity) => {
       const item = all[index] as Item;
       const inner = await loop.attempt(
-        item,
-        done.pathAt(index),
+        { item, key: done.pathAt(index), activity },
         () => each(item, index, state?.value as State),
         (result) => {
           if (results !== null)

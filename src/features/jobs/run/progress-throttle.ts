@@ -32,6 +32,11 @@ export class ProgressThrottle {
     await store();
   }
 
+  /** Stores the pending report now. */
+  flush(): Promise<void> {
+    return this.#pending === undefined ? this.stop() : this.reportNow(this.#pending);
+  }
+
   /**
    * Drops the pending report and waits for any write in progress, so that progress never overwrites the task's outcome.
    */

@@ -15,6 +15,7 @@ import { isListCheckpoint } from './done-items.ts';
 import type { LoopPorts, LoopStore } from './item-loop.ts';
 import { JobRun } from './job-run.ts';
 import { Journal } from './journal.ts';
+import { reportLateHandler } from './late-handler.ts';
 import { Steps } from './steps.ts';
 import { isLaterAttempt } from '../../../protocol/origin.ts';
 
@@ -68,6 +69,7 @@ export class ResumableRun implements RunHooks {
       checkpoint: this.#firstList,
       pausePoint: async () => (request.calledDirectly ? task.throwIfAborted() : task.pausePoint()),
       onReplay: (step) => this.#warnOfOtherArguments(step),
+      onLate: (idleMs) => void reportLateHandler(task, steps, idleMs),
       task,
     });
   }

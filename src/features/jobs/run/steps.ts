@@ -1,33 +1,26 @@
 /**
- * Runs the steps of one run, and gives each list and cursor its place in the journal. That place is its order within its
+ * Starts the steps, lists and cursors of one run, and ends that run. A loop's place in the journal is its order within its
  * block (block.ts). A later run skips finished steps and items, so one counter for the whole run would hand a list the
  * progress of another.
  */
-import type { AnySignature } from '../../../canvas/signature.ts';
 import { IllegalStateError } from '../../../errors.ts';
-import { warnIfEmptied, warnOnce } from '../../../protocol/values/emptied.ts';
-import { isInterruption } from '../../../protocol/origin.ts';
-import type { TaskContext } from '../../../tasks/context/context.ts';
+import { untilCut } from '../../../tasks/context/cut.ts';
 import { isInHook, isLate } from '../../../tasks/context/write-guard.ts';
-import { describeReason, isIgnore, isPause, isReject, isRetry } from '../../../tasks/outcome/predicates.ts';
-import { cutText } from '../../../util/values/cut-text.ts';
-import type { JobStep } from '../store/journal-fields.ts';
+import { describeReason, isPause, isRetry, isSuspension } from '../../../tasks/outcome/predicates.ts';
+import type { Activity } from './activity.ts';
 import { Block, isSoftLimit } from './block.ts';
-import { ChildCalls } from './child-calls.ts';
 import type { LoopPlace, LoopStore } from './item-loop.ts';
-import type { Journal } from './journal.ts';
-import { decodeResult, encodeResult } from './step-result.ts';
+import { OpenWaits } from './open-waits.ts';
+import { endingOf } from './run-ending.ts';
+import { decodeResult } from './step-result.ts';
+import { duplicateError, interrupting, rethrow, StepRunner, type StepRunnerPorts } from './step-runner.ts';
+import type { Work } from './step-work.ts';
 
-const MAX_ERROR_CHARACTERS = 1000;
-
-export interface StepPorts {
-  readonly task: TaskContext;
-  readonly journal: Journal;
+export interface StepPorts extends StepRunnerPorts {
   /** Stores the first list outside a step, in the form that Python and earlier releases read. */
   readonly checkpoint: LoopStore;
-  readonly pausePoint: () => Promise<void>;
-  /** Called before a step returns its stored result. */
-  readonly onReplay: (name: string) => Promise<void>;
+  /** Called if the handler goes on after it was cut off, with the idle time that would have sufficed. */
+  readonly onLate: (idleMs: number) => void;
 }
 
 /** The latest start of a step in this run. */
@@ -39,24 +32,32 @@ interface Start {
 export class Steps {
   readonly #ports: StepPorts;
   readonly #root: Block;
-  readonly #children: ChildCalls;
+  readonly #waits: OpenWaits;
+  readonly #runner: StepRunner;
   readonly #starts = new Map<string, Start>();
-  readonly #running = new Map<Promise<unknown>, 'step' | 'loop'>();
+  /** The waits that have failed before the handler awaited them. */
+  readonly #unseenFailures = new Map<Activity, unknown>();
   #hasThrown = false;
   #hasWarned = false;
 
   constructor(ports: StepPorts) {
-    this.#ports = ports;
-    this.#children = new ChildCalls(ports.task, ports.journal);
-    this.#root = new Block({
-      signal: ports.task.signal,
-      onEarlyReturn: (name) => this.#warn(`code returned while step "${name}" was running, and waits for it`),
-    });
+    const { task, journal, onLate } = (this.#ports = ports);
+    const onCut = (snooze: unknown): void => this.#root.interrupt(snooze);
+    const waits = (this.#waits = new OpenWaits({ task, idleMs: () => journal.idleMs, onCut, onLate }));
+    this.#runner = new StepRunner(ports, waits);
+    this.#root = new Block(
+      {
+        signal: task.signal,
+        onEarlyReturn: (step) => this.#warnOfReturn(step),
+        stopIfCutOff: () => waits.stopIfCutOff(),
+      },
+      waits.root,
+    );
   }
 
   /** True if the caller is inside a step or an item. */
   get isNested(): boolean {
-    return this.#root.innermost !== this.#root;
+    return this.#root.caller.block !== this.#root;
   }
 
   /** True if a list uses the checkpoint. */
@@ -66,89 +67,129 @@ export class Steps {
 
   /** Records a pause, snooze or retry in the caller's block. */
   interrupt(reason: unknown): void {
-    this.#root.innermost.interrupt(reason);
+    this.#root.caller.block.interrupt(reason);
   }
 
-  async step<Result>(name: string, work: (() => unknown) | AnySignature): Promise<Result> {
-    if (typeof name !== 'string' || name === '') throw new TypeError('a step needs a name: task.step(name, () => ...)');
-    if (typeof work !== 'function' && !isSignature(work))
-      throw new TypeError(`step "${name}" needs a function or a signature: task.step(name, () => ...)`);
-    const parent = this.#root.innermost;
-    const earlier = this.#starts.get(name);
-    if (earlier !== undefined && !mayStartAgain(earlier, parent))
-      return this.#track('step', parent, this.#refuseDuplicate(name, earlier.parent, parent));
-    if (this.#hasEnded(parent)) throw new IllegalStateError(`step "${name}" cannot start: its run has ended`);
-    const start: Start = { parent, hasThrown: false };
-    this.#starts.set(name, start);
+  /** @param describe - checks the arguments, and returns what the step does */
+  step<Result>(name: string, describe: () => Work): Promise<Result> {
+    const stopped = this.#waits.stopIfCutOff();
+    if (stopped !== undefined) return stopped;
+    let work: Work;
     try {
-      const running = this.#track('step', parent, this.#resultOf(name, parent, work));
-      return decodeResult(await parent.track(name, running)) as Result;
+      work = describe();
     } catch (error) {
-      start.hasThrown = true;
-      throw error;
+      return Promise.reject(error);
     }
+    const { block: parent, activity: outer } = this.#root.caller;
+    const activity = outer.open(work.kind, name);
+    const step = activity.track(this.#start(name, work, parent, activity) as Promise<Result>);
+    if (work.kind === 'step') return step;
+    // Handlers start a call early and await it later. Its error must not end the process in between.
+    void Promise.prototype.then.call(step, undefined, (error: unknown) => {
+      if (!activity.isAwaited) this.#unseenFailures.set(activity, error);
+    });
+    return step;
   }
 
   loop<Result>(kind: 'list' | 'cursor', run: (place: LoopPlace) => Promise<Result>): Promise<Result> {
-    const { journal, checkpoint } = this.#ports;
-    const parent = this.#root.innermost;
+    const stopped = this.#waits.stopIfCutOff();
+    if (stopped !== undefined) return stopped;
+    const { journal, checkpoint, task } = this.#ports;
+    const { block: parent, activity: outer } = this.#root.caller;
     const siblings = parent.loops[kind];
     const isFirstList = parent === this.#root && kind === 'list' && siblings.length === 0;
     const path = `${parent.path}/${kind}${siblings.length}`;
     siblings.push(path);
     const interruption = this.#interruptionOf(parent);
     if (interruption !== undefined) return rethrow(interruption);
+    const activity = outer.open('loop');
     const place: LoopPlace = {
       checkpoint: isFirstList ? checkpoint : journal.loop(path),
-      isNested: parent.isIn('item'),
+      isNested: parent.nearest('item') !== undefined,
       hasEnded: () => this.#hasEnded(parent),
-      dropLoops: (paths) => journal.dropLoops(paths),
-      inItem: async (key, work) => {
-        const item = parent.open('item', `${path}/${JSON.stringify(key)}`);
+      activity,
+      enter: (part, work) => parent.enter(part, work),
+      drop: (paths) => journal.drop(paths),
+      inItem: async (key, itemActivity, work) => {
+        const item = parent.open('item', `${path}/${JSON.stringify(key)}`, itemActivity);
         await item.run(work);
-        return item.loopPaths;
+        // `runTask` returns the results of all steps.
+        return journal.hasStepsIn(item.path) && !task.isCapturing ? [...item.loopPaths, item.path] : item.loopPaths;
       },
     };
-    return this.#track('loop', parent, run(place));
+    return activity.track(
+      run(place).catch((error: unknown) => {
+        parent.noteThrown(error);
+        throw error;
+      }),
+    );
   }
 
   /** Rejects if the handler has returned although its run is unfinished. */
   async afterReturn(): Promise<void> {
-    await this.#root.awaitStepsAfterReturn();
+    const { task, journal } = this.#ports;
+    const { activity } = this.#root;
+    if (activity.hasChildren)
+      await untilCut(task, () => activity.awaitStepsAfterReturn((step) => this.#warnOfReturn(step)));
     const interruption = this.#interruptionOfRun();
     if (interruption !== undefined) throw interruption as unknown;
+    this.#waits.close();
     const caught = this.#root.interruption;
     if (caught !== undefined && this.#isUsed)
       this.#warn(`the handler caught "${describeReason(caught)}", and succeeds with unfinished steps or items`);
-    else if (this.#running.size > 0) this.#warn('the handler returned while a list or cursor was running, which stops');
+    else if (activity.hasChildren) this.#warn('the handler returned while a list or cursor was running, which stops');
+    for (const [{ name, isAwaited }, error] of this.#unseenFailures)
+      if (!isAwaited) task.logger.warn(`step "${name}" has failed, but was never awaited`, { error });
+    for (const name of journal.values.keys())
+      if (!this.#starts.has(name) && journal.stepOf(name)?.state !== 'completed' && !journal.results.has(name))
+        task.log.warn(`the job has received the value "${name}", but has never waited for it`);
   }
 
-  /**
-   * Returns the error that ends the run. An interruption wins over an ordinary error, which may only be its wrapper.
-   * A snooze or pause also wins over the retry of a handler that catches everything, which would use up its retries.
-   *
-   * Waits for the started steps, so that they do not overlap the next run. An interruption also waits for lists outside
-   * steps. A failure does not, because it may be the handler's own timeout for an item that hangs.
-   */
+  /** Returns the error that ends the run (run-ending.ts), once nothing of the run can overlap the next one. */
   async afterThrow(thrown: unknown): Promise<unknown> {
-    const interruption = this.#interruptionOfRun();
-    const followsInterruption = isRetry(thrown) && this.#isUsed && (isRetry(interruption) || isPause(interruption));
-    const isDeliberate = isRetry(thrown) || isPause(thrown) || isIgnore(thrown) || isReject(thrown);
-    const error = isDeliberate && !followsInterruption ? thrown : (interruption ?? thrown);
-    if (!isDeliberate && (isRetry(error) || isPause(error)))
-      this.#warn(`"${describeReason(thrown)}" is ignored, because the run was interrupted: ${error.message}`);
-    this.#hasThrown = true;
-    // The iterator also visits the steps that start inside those that it waits for.
-    for (const [running, kind] of this.#running)
-      if (kind === 'step' || isPause(error) || isRetry(error)) await running.catch(() => undefined);
     const { signal, logger } = this.#ports.task;
-    const isStopped = signal.aborted && !isSoftLimit(signal.reason);
-    // These continue the same attempt. Anything else is a retry, or a failure that may be resumed.
-    if (!(isPause(error) || isInterrupting(error) || isStopped || (isReject(error) && error.requeue)))
-      await this.#children.forgetFailures().catch((cause: unknown) => {
-        logger.warn('the next run may throw the errors of failed steps again', { error: cause });
-      });
-    return error;
+    const isStopped = (): boolean => signal.aborted && !isSoftLimit(signal.reason);
+    const end = { thrown, interruption: this.#interruptionOfRun(), hasSteps: this.#isUsed, isStopped: isStopped() };
+    const { error, ignoresThrown, awaitsLoops } = endingOf(end);
+    if (ignoresThrown)
+      this.#warn(
+        `"${describeReason(thrown)}" is ignored, because the run was interrupted: ${(error as Error).message}`,
+      );
+    this.#hasThrown = true;
+    this.#waits.stopSuspending();
+    await this.#root.activity.drain(isSuspension(error) ? 'suspended' : 'thrown', { awaitsLoops });
+    await this.#runner.forget(endingOf({ ...end, isStopped: isStopped() }).forgets).catch((cause: unknown) => {
+      logger.warn('the next run may throw the errors of failed steps again', { error: cause });
+    });
+    this.#waits.close();
+    return isSuspension(error) ? this.#waits.snooze() : error;
+  }
+
+  async #start(name: string, work: Work, parent: Block, activity: Activity): Promise<unknown> {
+    const earlier = this.#starts.get(name);
+    if (earlier !== undefined && !mayStartAgain(earlier, parent)) {
+      await this.#reserveName(name, earlier.parent, parent);
+      throw interrupting(parent, duplicateError(name));
+    }
+    if (this.#hasEnded(parent)) throw new IllegalStateError(`step "${name}" cannot start: its run has ended`);
+    const start: Start = { parent, hasThrown: false };
+    this.#starts.set(name, start);
+    try {
+      const interruption = this.#interruptionOf(parent);
+      return decodeResult(await this.#runner.resultOf({ name, work, parent, activity, interruption }));
+    } catch (error) {
+      start.hasThrown = true;
+      parent.noteThrown(error);
+      throw error;
+    }
+  }
+
+  /** The next run may skip the step or item that used the name first. The second use must not get its result then. */
+  async #reserveName(name: string, first: Block, second: Block): Promise<void> {
+    const { journal } = this.#ports;
+    if (first.path === second.path) return;
+    await journal.load();
+    if (!journal.notes('owner').has(name)) await journal.saveNote('owner', name, first.path);
   }
 
   get #isUsed(): boolean {
@@ -176,76 +217,14 @@ export class Steps {
       : interruption;
   }
 
-  /** The next run may skip the step or item that used the name first. The second use must not get its result then. */
-  async #refuseDuplicate(name: string, first: Block, second: Block): Promise<never> {
-    if (first.path !== second.path) await this.#ports.journal.reserveName(name, first.path);
-    throw duplicateError(name, second);
-  }
-
-  async #resultOf(name: string, parent: Block, work: (() => unknown) | AnySignature): Promise<string> {
-    const { task, journal, pausePoint, onReplay } = this.#ports;
-    // Read before any await, so that steps that start together all run.
-    const interruption = this.#interruptionOf(parent);
-    if (typeof work !== 'function') await this.#children.check(name, work);
-    await journal.load();
-    if (!journal.allowsName(name, parent.path)) throw duplicateError(name, parent);
-    const stored = journal.results.get(name);
-    if (stored !== undefined) return onReplay(name).then(() => stored);
-    if (interruption !== undefined) return rethrow(interruption);
-    task.throwIfAborted();
-    const earlier = journal.stepOf(name);
-    // A step that has sent a call counts its calls, and not the runs that wait for them.
-    const isWaiting = typeof work !== 'function' && earlier?.taskId !== undefined;
-    const attempts = (earlier?.attempts ?? 0) + (isWaiting ? 0 : 1);
-    const step: JobStep = { name, ...(isWaiting && earlier), state: 'running', attempts, duration: null, error: null };
-    await journal.startStep(step, pausePoint);
-    const block = parent.open('step', JSON.stringify(name));
-    const startedAt = performance.now();
-    const ended = (state: JobStep['state'], error: string | null = null): JobStep => {
-      return {
-        ...step,
-        ...journal.stepOf(name),
-        state,
-        error,
-        duration: Math.round(performance.now() - startedAt) / 1000,
-      };
-    };
-    try {
-      const result = await block.run(async () => {
-        const value = await (typeof work === 'function' ? work() : this.#children.run(name, work));
-        if (isSignature(value))
-          warnOnce(
-            task,
-            'a step has returned a signature, which is not sent. To run it, write task.step(name, signature)',
-          );
-        return warnIfEmptied(task, `the result of step "${name}"`, () => encodeResult(name, value));
-      });
-      await journal.saveStep(ended('completed'), result, block.loopPaths);
-      if (parent.isIn('step')) journal.remember(name, result);
-      return result;
-    } catch (error) {
-      // The step stays running while its child does. Its own error matters more than a failure to record it.
-      if (typeof work === 'function' || !this.#children.isWaiting(name))
-        await journal.saveStep(ended(...endOf(error))).catch(() => undefined);
-      throw error;
-    }
-  }
-
-  async #track<Result>(kind: 'step' | 'loop', parent: Block, running: Promise<Result>): Promise<Result> {
-    this.#running.set(running, kind);
-    try {
-      return await running;
-    } catch (error) {
-      parent.noteThrown(error);
-      throw error;
-    } finally {
-      this.#running.delete(running);
-    }
-  }
-
   #hasEnded(block: Block): boolean {
     const { task } = this.#ports;
     return isLate(task) || block.isAbandoned || (this.#hasThrown && block === this.#root && !isInHook(task));
+  }
+
+  #warnOfReturn({ kind, name }: Activity): void {
+    const isAwaited = kind === 'step' || kind === 'call';
+    this.#warn(`code returned while step "${name}" was running, and ${isAwaited ? 'waits for it' : 'ends its wait'}`);
   }
 
   /** Warns at most once in a run, which may have a million steps. */
@@ -255,37 +234,7 @@ export class Steps {
   }
 }
 
-/** Does not use `instanceof`, because node_modules may contain two copies of celeriac. */
-function isSignature(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && 'subtaskType' in value && 'applyAsync' in value;
-}
-
-/** Counts as an interruption, since a handler that tolerates failed steps would skip this one and succeed. */
-function duplicateError(name: string, block: Block): IllegalStateError {
-  const error = new IllegalStateError(
-    `step "${name}" is used twice in one run. In a loop, add the item's id to the name. To try several steps again, put them into one step`,
-  );
-  block.interrupt(error);
-  return error;
-}
-
-function endOf(error: unknown): [state: JobStep['state'], error?: string] {
-  if (isPause(error)) return ['paused'];
-  if (isInterrupting(error)) return ['interrupted'];
-  return ['failed', cutText(describeReason(isRetry(error) ? (error.exc ?? error) : error), MAX_ERROR_CHARACTERS)];
-}
-
-function isInterrupting(error: unknown): boolean {
-  return isRetry(error) && isInterruption(error.plan);
-}
-
 /** A step may start again in the same place, after it or a step around it has thrown. */
 function mayStartAgain({ parent, hasThrown }: Start, block: Block): boolean {
   return parent.path === block.path && (hasThrown || (parent !== block && parent.isAbandoned));
-}
-
-/** Yields to the event loop first, so that a loop that catches everything cannot block the worker. */
-async function rethrow(interruption: unknown): Promise<never> {
-  await new Promise(setImmediate);
-  throw interruption;
 }

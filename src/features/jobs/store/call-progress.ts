@@ -43,6 +43,11 @@ export class Progress {
     return (await this.#apply({ kind: 'read', withFields: true })).fields;
   }
 
+  /** Returns those of the named fields that exist. */
+  async readSome(names: readonly string[]): Promise<StoredProgress['fields']> {
+    return (await this.#apply({ kind: 'pick', names })).fields;
+  }
+
   /**
    * Returns false if `unlessPaused` has prevented the write. It does so if the job has a pause flag, or the meta of an older
    * Python manager, which may ask for a pause.

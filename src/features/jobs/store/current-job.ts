@@ -1,6 +1,6 @@
 /** Follows a job through its pauses and resumes, for features that keep a resource for it while it has no message. */
 import { FINAL_STATUSES, readStatus } from './status.ts';
-import type { JobStore } from './store.ts';
+import type { JobStore, StoredJob } from './store.ts';
 
 /** The job that now carries on an earlier job's work. It may be that job itself. */
 export interface CurrentJob {
@@ -24,4 +24,18 @@ export async function currentJob(store: JobStore, id: string): Promise<CurrentJo
     current = record.resumedAs;
   }
   return null;
+}
+
+/**
+ * Returns the last job that has resumed or restarted the job `id`, or else that job. It may have finished, or not exist yet.
+ * @param except - an id that does not count as a successor
+ */
+export async function latestJob(store: JobStore, id: string, except: string): Promise<StoredJob> {
+  let job = await store.readOne(id);
+  for (let resumes = 0; resumes < MAX_RESUMES; resumes += 1) {
+    const next = job.record?.resumedAs ?? job.record?.restartedAs ?? except;
+    if (next === except) break;
+    job = await store.readOne(next);
+  }
+  return job;
 }

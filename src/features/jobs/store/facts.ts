@@ -29,6 +29,7 @@ export function factsOf(
     isMarkedPaused: meta?.paused === true,
     isResumed: record?.resumedAs != null,
     isStarted: record?.instance != null,
+    isWaiting: record?.waiting != null,
     metaStatus: record?.endedAs ?? readStatus(meta?.status),
     etaMs: record?.etaMs ?? null,
     lost: isRunnerDead ? (record.acksLate ? 'requeued' : 'gone') : null,

@@ -4,10 +4,13 @@
  * that hash together with the checkpoint.
  *
  *   celeriac:steps               the number of steps. Present in every journal
- *   celeriac:step:<n>            a JobStep as JSON. Numbered, so that the manager can read them without the results
+ *   celeriac:step:<n>            a StepRecord as JSON, for the latest 1,000 steps. Numbered, so that the manager can read
+ *                                them without the results
  *   celeriac:result:<name>       the result of a finished step. Empty for `undefined`
- *   celeriac:owner:<name>        for a name that was used twice, the path of the step or item that used it first
- *   celeriac:calls:<name>        for a step that is another task, its ChildCalls as JSON
+ *   celeriac:<note>:<name>       what a later run must know of a step besides its result: see StepNotes
+ *   celeriac:value:<name>        a value that was sent to the job, as JSON (job-values.ts)
+ *   celeriac:values              the number of those values
+ *   celeriac:idle                the milliseconds for which a run must be idle before it is suspended, if not the default
  *   celeriac:loop:<path>         the progress of a list or cursor
  *   celeriac:loop:<path>\n<id>   the collected result of an item
  *
@@ -15,6 +18,7 @@
  */
 import { RedisReplyError } from '../../../errors.ts';
 import type { TaskMeta } from '../../../protocol/result-meta.ts';
+import type { WaitingStep } from '../../../protocol/waits.ts';
 import type { STEP_STATES } from './step-states.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import type { JobKeys } from './keys.ts';
@@ -22,40 +26,113 @@ import type { JobKeys } from './keys.ts';
 export const STEP_COUNT = 'celeriac:steps';
 export const STEP_PREFIX = 'celeriac:step:';
 export const RESULT_PREFIX = 'celeriac:result:';
-export const OWNER_PREFIX = 'celeriac:owner:';
-export const CALLS_PREFIX = 'celeriac:calls:';
+export const VALUE_PREFIX = 'celeriac:value:';
+export const VALUE_COUNT = 'celeriac:values';
+export const IDLE_FIELD = 'celeriac:idle';
 export const LOOP_PREFIX = 'celeriac:loop:';
 
-const MAX_SHOWN_STEPS = 1000;
+export const MAX_SHOWN_STEPS = 1000;
 
-/** A step that a job has started with `task.step`. */
+/** The notes that a step can have. Paths are stored as they are, and the others as JSON. */
+export interface StepNotes {
+  /** For a name that was used twice, the path of the step or item that used it first. */
+  readonly owner: string;
+  /** The path of the nearest item around the step. The step is deleted once that item is saved. */
+  readonly item: string;
+  /** Set while the step waits. */
+  readonly wait: OpenWaitNote;
+  /** The failures of a function or of a wait for a value, in the order of the step's starts. */
+  readonly failures: readonly StepFailure[];
+  /** The calls of a step that is another task, in the order of its starts. */
+  readonly calls: readonly ChildCall[];
+  /** The last call that has failed. Unlike `calls`, it outlasts a retry. */
+  readonly former: FormerCall;
+}
+
+export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
+  owner: 'celeriac:owner:',
+  item: 'celeriac:item:',
+  wait: 'celeriac:wait:',
+  failures: 'celeriac:failures:',
+  calls: 'celeriac:calls:',
+  former: 'celeriac:former:',
+};
+
+/** A step that a job has started with `task.step`, `task.call`, `task.sleep` or `task.waitFor`. */
 export interface JobStep {
-  /** The first argument of `task.step`. */
+  /** The name that the handler has given to the step. */
   readonly name: string;
-  /** The state of the last attempt. It is `interrupted` if the run ended first, for example in a crash. */
+  /**
+   * The state of the last attempt. A step that waits is `running`. It is `interrupted` if the run ended first, for example
+   * in a crash.
+   */
   readonly state: (typeof STEP_STATES)[number];
   /** How often the step has started, including in the jobs that this job resumes. */
   readonly attempts: number;
-  /** Seconds that the last attempt took, or null if its end was not recorded. */
+  /** Seconds that the last attempt took, including its waits, or null if its end was not recorded. */
   readonly duration: number | null;
   /** The error of a failed step, as `Type: message`, otherwise null. */
   readonly error: string | null;
   /** For a step that runs another task, the id of its last call. */
   readonly taskId?: string;
+  /** What the step waits for: another task, a time or a value. Absent for a function. */
+  readonly kind?: WaitingStep['kind'];
+  /** When the last attempt started, in ISO 8601. */
+  readonly startedAt?: string;
+  /** When the sleep ends or the wait times out, in ISO 8601. */
+  readonly until?: string;
+  /** The name of the step around this one. */
+  readonly parent?: string;
 }
 
-/** A call that a step has made to another task. */
-export interface ChildCall {
+export interface StepRecord extends JobStep {
+  /** The position of the step's end among those of all steps. */
+  readonly order?: number;
+  /** True for a function whose run was suspended while it waited. The next run continues its attempt. */
+  readonly isSuspended?: true;
+}
+
+/** A wait that has begun. Times are in Unix milliseconds. */
+export interface OpenWaitNote {
+  readonly kind: WaitingStep['kind'];
+  readonly sinceMs: number;
+  readonly untilMs: number | null;
+}
+
+/** The attempt of a task in which something has happened. */
+export interface Attempt {
+  readonly retries: number;
+  /** The task's id, which changes when its job is resumed. */
+  readonly parentId?: string;
+}
+
+export interface StepFailure extends Attempt {
+  readonly order?: number;
+  /** The thrown value (run/stored-error.ts). */
+  readonly error: unknown;
+}
+
+/** A call that a step has made to another task. Its attempt is that of the send, or of the failure. */
+export interface ChildCall extends Attempt {
   readonly id: string;
   /** False until the broker has confirmed the message. */
   readonly isSent: boolean;
   /** The time of the send, or the ETA if that is later, in Unix milliseconds. */
   readonly dueMs: number;
-  /** The parent's `retries` when it learned of the failure. */
-  readonly retries: number;
-  /** The parent's id then. */
-  readonly parentId?: string;
+  /** The hash of its task and arguments. */
+  readonly hash?: string;
+  /** True if a unique or debounced task has answered with the id of another caller's call. */
+  readonly isJoined?: true;
+  /** `timeout` if no outcome has come in time. */
   readonly failure?: 'timeout' | Pick<TaskMeta, 'status' | 'result' | 'traceback'>;
+  /** True if that time was the step's own `timeout`, and not `result_expires`. */
+  readonly isPastDeadline?: true;
+  readonly order?: number;
+}
+
+export interface FormerCall extends Pick<ChildCall, 'id' | 'hash' | 'isJoined'> {
+  /** Until when its failure stays in the result backend, in Unix milliseconds. Null for forever. */
+  readonly keptUntilMs: number | null;
 }
 
 /** Returns true if the step waits for another task. */
@@ -63,10 +140,16 @@ export function waitsForTask(step: JobStep): step is JobStep & { readonly taskId
   return step.state === 'running' && step.taskId !== undefined;
 }
 
+/** Returns a step as users see it. @param isRunning - true if a worker is running the step's job */
+export function shownStep({ order: _order, isSuspended, ...step }: StepRecord, isRunning: boolean): JobStep {
+  const isAlive = isRunning || isSuspended === true || step.kind !== undefined || waitsForTask(step);
+  return step.state === 'running' && !isAlive ? { ...step, state: 'interrupted' } : step;
+}
+
 /** Returns null for a missing or damaged record. Records are only displayed, and do not decide what runs. */
-export function parseStep(text: string | null): JobStep | null {
+export function parseStep(text: string | null): StepRecord | null {
   try {
-    const step = JSON.parse(text ?? 'null') as JobStep | null;
+    const step = JSON.parse(text ?? 'null') as StepRecord | null;
     return typeof step?.name === 'string' ? step : null;
   } catch {
     return null;
@@ -77,7 +160,7 @@ export function parseStep(text: string | null): JobStep | null {
 export async function readSteps(
   { redis, keys }: { readonly redis: RedisPort; readonly keys: JobKeys },
   id: string,
-): Promise<JobStep[] | null> {
+): Promise<StepRecord[] | null> {
   const stored = await redis.command('HGET', keys.results(id), STEP_COUNT).catch((error: unknown) => {
     if (error instanceof RedisReplyError && error.reply === 'WRONGTYPE') return null;
     throw error;

@@ -125,8 +125,9 @@ export class JobKeys {
    * - `stopping`: set of the jobs that were canceled but may still be running.
    * - `has-tasks`: marker that the per-task sets are complete. Older releases do not write those sets.
    * - `pruned`: marker that a worker has recently removed expired jobs.
+   * - `results-kept`: marker that a worker has recently renewed the results that paused jobs wait for.
    */
-  index(by: 'all' | 'stopping' | 'has-tasks' | 'pruned'): string;
+  index(by: 'all' | 'stopping' | 'has-tasks' | 'pruned' | 'results-kept'): string;
   index(by: 'status' | 'type' | 'user' | 'task', value: string): string;
   index(by: string, value?: string): string {
     return this.#own(`jobs:${value === undefined ? by : `${by}:${value}`}`);

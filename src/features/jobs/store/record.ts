@@ -12,6 +12,7 @@ import type { TaskBody, TaskHeaders } from '../../../protocol/task-message.ts';
 import { loadsCall, withForwarded } from '../../../protocol/forwarding.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
+import { parseWaiting, type WaitingRecord } from './job-waiting.ts';
 import { readStatus, type JobStatus } from './status.ts';
 
 const compress = promisify(deflateRaw) as (text: string) => Promise<Buffer>;
@@ -183,6 +184,8 @@ export const FIELD = {
   endedAt: 'ended_at',
   /** The progress that the job reported before its last failure, retry or pause, as JSON (last-progress.ts). */
   lastProgress: 'last_progress',
+  /** What the job waits for after a suspension, snooze or retry (job-waiting.ts). Its next start deletes it. */
+  waiting: 'waiting',
 } as const;
 
 /** The parsed fields of the hash `celeriac:job:<id>`, except for the message, which may be large. */
@@ -208,6 +211,8 @@ export interface JobRecord {
   readonly endedAs: JobStatus | null;
   readonly endedAt: string | null;
   readonly lastProgress?: string | null;
+  /** Null while the job runs or is shelved, and after its end. */
+  readonly waiting?: WaitingRecord | null;
 }
 
 export const RECORD_FIELDS = [
@@ -232,6 +237,7 @@ export const RECORD_FIELDS = [
   FIELD.endedAs,
   FIELD.endedAt,
   FIELD.lastProgress,
+  FIELD.waiting,
 ] as const;
 
 /**
@@ -263,6 +269,11 @@ export function readRecord(values: readonly unknown[]): JobRecord | null {
     endedAs: readStatus(of(FIELD.endedAs)),
     endedAt: of(FIELD.endedAt),
     lastProgress: of(FIELD.lastProgress),
+    // Workers of older releases do not delete the field.
+    waiting:
+      (of(FIELD.instance) ?? of(FIELD.shelvedAt) ?? of(FIELD.hasEnded)) === null
+        ? parseWaiting(of(FIELD.waiting))
+        : null,
   };
 }
 

@@ -75,6 +75,39 @@ export const EXTEND_TTL = defineScript({
   reply: reply.ignored,
 });
 
+export interface WaitRequest {
+  /** The `WaitingRecord` as JSON. */
+  readonly text: string;
+  /** The worker process whose run has ended, or '' if no run has. */
+  readonly instance: string;
+  /** When the job's message is due, in Unix milliseconds. */
+  readonly dueMs: number;
+  readonly state: { readonly key: string; readonly seconds: number };
+}
+
+export const WAIT = defineScript({
+  file: 'features/jobs/store/lua/job-wait.lua',
+  call: (keys: JobKeys, id: string, { text, instance, dueMs, state }: WaitRequest) => ({
+    keys: [
+      keys.record(id),
+      keys.checkpoint(id),
+      keys.results(id),
+      state.key,
+      keys.meta(id),
+      keys.pause(id),
+      keys.log(id),
+    ],
+    args: [
+      text,
+      instance,
+      ...[keys.settings.metaSeconds, keys.settings.checkpointSeconds, state.seconds].map((seconds) =>
+        ttlAfter(dueMs, seconds),
+      ),
+    ],
+  }),
+  reply: reply.ignored,
+});
+
 export const SHELVE = defineScript({
   file: 'features/jobs/store/lua/job-shelve.lua',
   call: (keys: JobKeys, id: string, job: Readonly<Record<'time' | 'message' | 'checkpoint', string>>) => ({

@@ -15,6 +15,7 @@
  *   RETRY                          paused while the pause flag is set; otherwise running
  *   STARTED, PROGRESS, any other   running, unless it has stopped for a pause. If the worker died: paused or pending
  *                                  if the message is requeued, failed if the message was acknowledged early
+ *   any of the last three rows     as RETRY while the job waits between two runs
  *   nothing stored at all          no such job (null)
  */
 import { FAILURE, PENDING, RECEIVED, REJECTED, RETRY, REVOKED, SUCCESS, IGNORED } from '../../../protocol/states.ts';
@@ -58,6 +59,8 @@ export interface JobFacts {
   readonly isResumed: boolean;
   /** True if a celeriac worker has started the job. */
   readonly isStarted: boolean;
+  /** True between two runs of a job that is suspended, snoozed or about to be retried. */
+  readonly isWaiting?: boolean;
   /**
    * The final status in `celeriac:job:<id>`, or else the status in `job:meta:<id>`. Used when the Celery task state is
    * missing.
@@ -101,12 +104,14 @@ export function statusOf(facts: JobFacts, nowMs: number): JobStatus | null {
       if (isResumed) return 'resumed';
       if (facts.isStarted && !facts.isShelved) return startedStatus(facts, isPaused);
       if (isPaused) return 'paused';
+      if (facts.isWaiting === true) return 'running';
       return facts.etaMs !== null && facts.etaMs > nowMs ? 'scheduled' : 'pending';
     case RETRY:
       if (isResumed) return 'resumed';
       return isPaused ? 'paused' : 'running';
     default:
       if (isResumed) return 'resumed';
+      if (facts.isWaiting === true && isPaused) return 'paused';
       // A worker that has lost its lease can still store progress, after another worker has paused the job.
       return facts.isShelved && metaStatus === 'paused' ? 'paused' : startedStatus(facts, isPaused);
   }

@@ -6,13 +6,13 @@ import type { RedisPort } from '../../../redis/base/port.ts';
 import { Outbox } from '../../../redis/connection/outbox.ts';
 import { DecodeError, RedisReplyError } from '../../../errors.ts';
 import { writeCheckpoint } from './checkpoint-format.ts';
+import { cancelCalls, openCalls, type Revoke } from './children.ts';
 import { JobIndex } from './job-index.ts';
-import { readSteps, waitsForTask } from './journal-fields.ts';
 import { ttlAfter, type JobKeys } from './keys.ts';
 import { nowIso, parseTimestamp, writeMeta } from './meta.ts';
 import { FIELD, packMessage, readMessage, unpackMessage, writeMessage, type MessageRecord } from './record.ts';
-import { EXTEND_TTL, NAME_RERUN, NAME_SUCCESSOR, SET_FIELDS, PAUSE, SHELVE, UNPAUSE } from './scripts.ts';
-import type { Candidate, ReadLimits, ShelveResult } from './scripts.ts';
+import { EXTEND_TTL, NAME_RERUN, NAME_SUCCESSOR, SET_FIELDS, PAUSE, SHELVE, UNPAUSE, WAIT } from './scripts.ts';
+import type { Candidate, ReadLimits, ShelveResult, WaitRequest } from './scripts.ts';
 import { readJobs, type SizedJob, type StoredJob } from './stored-job.ts';
 import { JobTransitions } from './transitions.ts';
 
@@ -30,10 +30,10 @@ export class JobStore {
   readonly index: JobIndex;
   readonly transitions: JobTransitions;
   readonly #outbox: Outbox;
-  readonly #revoke: ((ids: string[]) => Promise<unknown>) | undefined;
+  readonly #revoke: Revoke | undefined;
 
   /** @param revoke - needed to cancel jobs */
-  constructor(redis: RedisPort, keys: JobKeys, revoke?: (ids: string[]) => Promise<unknown>) {
+  constructor(redis: RedisPort, keys: JobKeys, revoke?: Revoke) {
     this.#revoke = revoke;
     this.redis = redis;
     this.keys = keys;
@@ -72,6 +72,11 @@ export class JobStore {
   /** Extends the TTL of a waiting job's keys, so that they expire only after the given time (Unix milliseconds). */
   async extendTtl(id: string, timeMs: number): Promise<void> {
     await EXTEND_TTL.run(this.redis, this.keys, id, timeMs);
+  }
+
+  /** Records that a started job waits for its next run, and makes its keys outlast that wait. */
+  async setWaiting(id: string, request: WaitRequest): Promise<void> {
+    await WAIT.run(this.#outbox, this.keys, id, request);
   }
 
   /** Records that no worker is running the job. */
@@ -178,10 +183,10 @@ export class JobStore {
     await this.redis.command('SET', this.keys.meta(id), meta, 'EX', ttlAfter(etaMs, this.keys.settings.metaSeconds));
   }
 
-  /** Revokes the tasks for which a job's steps wait. */
+  /** Stops the tasks for which a job's steps wait, except those that belong to other callers. */
   async revokeChildren(id: string): Promise<void> {
-    const ids = ((await readSteps(this, id)) ?? []).filter(waitsForTask).map(({ taskId }) => taskId);
-    if (ids.length > 0) await this.#revoke?.(ids);
+    const ids = (await openCalls(this, id)).flatMap((call) => (call.isJoined === true ? [] : call.id));
+    if (this.#revoke !== undefined) await cancelCalls(this, this.#revoke, ids);
   }
 
   /** Deletes the checkpoint, steps and item results of all calls with this id. */

@@ -5,14 +5,14 @@
  */
 import { UNKNOWN_CALL } from '../../../backend/progress.ts';
 import { IllegalStateError } from '../../../errors.ts';
-import { readJobMessage } from '../../../protocol/job-message.ts';
+import { OWNER_HEADER, readJobMessage } from '../../../protocol/job-message.ts';
 import type { RedisArgument } from '../../../redis/base/port.ts';
 import type { Outbox } from '../../../redis/connection/outbox.ts';
 import { merged } from '../../../util/values/objects.ts';
 import { indexEntry } from './job-index.ts';
 import { ttlAfter, type JobKeys } from './keys.ts';
 import { NEW_JOB, parseSnapshot, type JobSnapshot, type KnownJob } from './known-job.ts';
-import { nowIso, writeMeta, type JobMeta } from './meta.ts';
+import { nowIso, userOf, writeMeta, type JobMeta } from './meta.ts';
 import { FIELD, packMessage, type MessageRecord } from './record.ts';
 import { CREATE } from './scripts.ts';
 import { readStatus, type JobStatus } from './status.ts';
@@ -208,12 +208,14 @@ function changeOf(id: string, known: KnownJob, meta: JobMeta | undefined, status
 function withStatus(meta: JobMeta, origin: Origin, status: JobStatus, changes: JobMeta): JobMeta | undefined {
   if (readStatus(meta.status) === 'cancelled') return undefined;
   const { metadata, jobType, originalJobId } = readJobMessage(origin.headers, origin.kwargs);
+  const owner = userOf(origin.headers[OWNER_HEADER]);
   return merged(meta, {
     task_name: meta.task_name ?? origin.task,
     created_at: meta.created_at ?? meta.started_at ?? nowIso(),
     metadata: { ...metadata, ...meta.metadata },
     ...(jobType === null || meta.job_type != null ? {} : { job_type: jobType }),
     ...(originalJobId === null || meta.original_job_id != null ? {} : { original_job_id: originalJobId }),
+    ...(owner === null || meta.user_id != null ? {} : { user_id: owner }),
     ...changes,
     status,
   });

@@ -1,334 +1,285 @@
 /**
- * Handles jobs (tasks that can be paused and resumed) in the worker: checks them before they start (job-admission.ts),
- * stores the messages of paused jobs, and records each job's final status.
+ * The two checks that a job (a task that can be paused and resumed) passes before it runs; see app/worker.ts.
  *
- * If the process dies between two steps, the message is redelivered, and the job's state in Redis determines how to
- * continue.
+ * - `complete` runs on arrival. It registers the job and drops obsolete messages. A job that resumes an old one
+ *   inherits its arguments and follow-up tasks (job-succession.ts), or waits in Redis until the old job has stopped.
+ * - `mayStart` runs once a slot is assigned. If the job is paused, it stores the message until the job is resumed.
+ *   Otherwise it records the job as running.
  */
-import { TaskRevokedError, WorkerShutdownError } from '../../../errors.ts';
-import { toWireException } from '../../../protocol/exceptions.ts';
-import type { ResultRecord, TaskMeta } from '../../../protocol/result-meta.ts';
-import { CANCELLED, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from '../store/ending.ts';
-import { currentJob, type CurrentJob } from '../store/current-job.ts';
-import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
-import { recordOf, type MessageRecord } from '../store/record.ts';
-import { nowIso, type Shelving, type StoredJob } from '../store/store.ts';
-import { PAUSED, readStatus } from '../store/status.ts';
-import type { Delivery } from '../../../broker/holding/delivery.ts';
-import { CALL_HEADER } from '../../../protocol/origin.ts';
-import { REVOKED } from '../../../protocol/states.ts';
-import { isOutage } from '../../../redis/base/classify-error.ts';
+import { RedisReplyError } from '../../../errors.ts';
 import { predecessors, handedOn } from '../../continuation/worker/continuation.ts';
-import { JobAdmission, type JobAdmissionPorts } from './job-admission.ts';
-import { completeWithOutcome } from './job-already-done.ts';
-import { closeIfFailed, closeStartedJob, type StartedJob } from './job-closing.ts';
-import { keepLastProgress } from '../store/last-progress.ts';
-import type { KnownJob } from '../store/known-job.ts';
-import type { Runner } from '../store/transition-scripts.ts';
-import type { JobStart, StartResult, StatusUpdate } from '../store/transitions.ts';
-import { jobStopMessage } from './job-log-messages.ts';
-import { decideRevoked } from './job-revoked.ts';
-import { prunePeriodically } from './job-pruning.ts';
-import type { DiscardReason } from '../../../worker/request/end.ts';
+import { currentJob } from '../store/current-job.ts';
+import { isJobMessage, RESUMES_HEADER } from '../../../protocol/job-message.ts';
+import { NEW_JOB, type JobSnapshot, type KnownJob } from '../store/known-job.ts';
+import { recordOf } from '../store/record.ts';
+import { readStatus } from '../store/status.ts';
+import type { StoredJob } from '../store/store.ts';
+import type { Arrival } from '../store/transitions.ts';
+import { isOutage } from '../../../redis/base/classify-error.ts';
+import type { LimitedSet } from '../../../util/values/limited-set.ts';
+import { sleep } from '../../../util/async/sleep.ts';
 import type { Request } from '../../../worker/request/request.ts';
-import { untilWritten } from './until-written.ts';
+import { checkEarlierSuccess } from '../../../worker/canvas/dedup.ts';
+import { completeWithOutcome } from './job-already-done.ts';
+import { closeIfFailed, closeSucceededJob } from './job-closing.ts';
+import { liftExpiry, liftExpiryIfStarted } from './job-expiry.ts';
+import { prunePeriodically } from './job-pruning.ts';
+import type { JobRuns, JobRunsPorts } from './job-runs.ts';
+import type { JobSuccession } from './job-succession.ts';
+import { ReplyWaits } from './reply-waits.ts';
+import { jobStopMessage } from './job-log-messages.ts';
+import { isLaterAttempt } from '../../../protocol/origin.ts';
 
-export interface JobGatePorts extends Omit<JobAdmissionPorts, 'start' | 'shelve' | 'cancel' | 'forget'> {
-  readonly nodename: string;
-  /** Returns the ID under which this worker process is currently registered in Redis. */
-  readonly instance: () => string;
-  /** Called before the first job that is acknowledged early starts. */
-  readonly onFirstEarlyAck?: () => void;
-  /** Fetches the postponed message of a revoked job at the given time (Unix milliseconds), even if no slot is free. */
-  readonly recall: (id: string, atMs: number) => void;
+export interface JobGatePorts extends JobRunsPorts {
+  /** Decides how to handle a job that resumes an earlier job. */
+  readonly succession: Pick<JobSuccession, 'of'>;
+  /** IDs of tasks that succeeded in this worker. */
+  readonly successful: LimitedSet;
+  /** Requeues a message because the worker is stopping. */
+  readonly requeue: (request: Request) => Promise<void>;
+  /** True while writes pass `maxmemory` only as far as running tasks free memory. */
+  readonly isRedisFull: () => boolean;
 }
 
-interface RunningJob extends StartedJob {
-  readonly acksLate: boolean;
-}
+/**
+ * Result of a check. `passes`: the job may proceed. `away`: the message was requeued, or postponed in Redis. `over`:
+ * the job does not run, and the message must be acknowledged.
+ */
+type Verdict = 'passes' | 'away' | 'over';
+
+/** Delay before retrying after a job's state could not be read or written. */
+const RETRY_MS = 1000;
+/** Minimum time between warnings of such delays, which usually affect all prefetched jobs at once. */
+const WARNING_INTERVAL_MS = 60_000;
+/**
+ * A job that resumes another must wait until that one has stopped. The delay between its checks is a quarter of the
+ * time waited so far, within these bounds.
+ */
+const POLL_MS = { min: 200, max: 10_000 };
+/** How long a stopping worker waits for the reply to a job's start. A job that is recorded as running should run. */
+const START_GRACE_MS = 2000;
 
 export class JobGate {
   readonly #ports: JobGatePorts;
-  /**
-   * The jobs running in this worker. Keyed by delivery instead of ID, because a retry with the same ID can start while
-   * the previous attempt is still being finished.
-   */
-  readonly #running = new Map<Delivery, RunningJob>();
-
-  readonly #admission: JobAdmission;
+  readonly #runs: JobRuns;
+  readonly #waits: ReplyWaits;
+  /** The state of each job after the first check, kept for its start. */
+  readonly #known = new WeakMap<Request, KnownJob>();
+  /** The result of `complete` for the most recently received job. The next job's result waits for it. */
+  #lastResult: Promise<unknown> = Promise.resolve();
+  #nextWarningMs = 0;
   /** Pruning of expired jobs starts with the first job, so that a worker without jobs sends no extra Redis commands. */
   #isPruning = false;
-  #hasAckedEarly = false;
 
-  constructor(ports: JobGatePorts) {
+  constructor(ports: JobGatePorts, runs: JobRuns) {
     this.#ports = ports;
-    this.#admission = new JobAdmission({
-      ...ports,
-      start: (request, known) => this.#start(request, known),
-      shelve: (request) => this.shelve(request, null),
-      cancel: (id, message) => this.#cancel(id, message),
-      forget: (delivery) => this.forget(delivery),
-    });
+    this.#runs = runs;
+    this.#waits = new ReplyWaits(ports.signal);
   }
 
-  /** Returns true from the moment at which Redis has confirmed the job's start. */
-  isRunning(delivery: Delivery): boolean {
-    return this.#running.get(delivery)?.startedAt != null;
-  }
-
-  /** Registers a received job, and decides whether it may proceed. */
+  /**
+   * Runs the check for a newly received job. Checks run concurrently but resolve in arrival order, because the limit
+   * and uniqueness checks that follow depend on that order.
+   */
   complete(request: Request): Promise<boolean> {
     if (!this.#isPruning) void prunePeriodically(this.#ports);
     this.#isPruning = true;
-    return this.#admission.complete(request);
+    const passes = this.#decide(request, () => this.#complete(request));
+    // A rejection reaches the caller through `result`, but only in its turn.
+    passes.catch(() => undefined);
+    const inTurn = (): Promise<boolean> => passes;
+    const result = this.#lastResult.then(inTurn, inTurn);
+    this.#lastResult = result;
+    return result;
   }
 
-  /**
-   * Returns true if a job that has a slot may start. Otherwise its message has already been acknowledged or requeued.
-   */
+  /** Returns true if a job that has a slot may start. Otherwise its message has been acknowledged or requeued. */
   mayStart(request: Request): Promise<boolean> {
-    return this.#admission.mayStart(request);
+    return this.#decide(request, () => this.#start(request));
   }
 
   /**
-   * Saves a paused job's message and stores the PAUSED state. If the job was cancelled meanwhile, it is finalized
-   * instead. The result indicates what happened.
+   * Runs one of the two checks, retrying on recoverable Redis errors until the worker stops. Returns true if the job
+   * may proceed.
    */
-  async shelve(request: Request, progress: unknown): Promise<Shelving> {
-    const { store, backend, signal } = this.#ports;
-    const { id, headers, body, deliveryInfo } = request;
-    // The handler may have changed the arguments, so the message names its call.
-    const call = this.#running.get(request.delivery)?.call ?? this.#ports.callOf(request);
-    this.#running.delete(request.delivery);
-    const checkpoint = checkpointFromKwargs(request.kwargs) ?? null;
-    const message = recordOf({ ...headers, custom: { ...headers.custom, [CALL_HEADER]: call } }, body, deliveryInfo);
-    await keepLastProgress(this.#ports, id);
-    const shelving = await untilWritten(() => store.shelve(id, message, checkpoint), signal);
-    if (shelving === 'cancelled') await this.#cancel(id, message);
-    if (shelving !== 'shelved') return shelving;
-    handedOn.add(request);
-    await backend.store(
-      {
-        taskId: id,
-        state: PAUSED,
-        result: progress,
-        groupId: headers.group,
-        parentId: headers.parentId,
-        traceback: null,
-      },
-      // Store the state without a TTL, because a job can stay paused for longer than results are normally kept.
-      { expiresSeconds: 0 },
-    );
-    const update: StatusUpdate = {
-      status: 'paused',
-      change: (meta) => ({ paused_at: meta.paused_at ?? nowIso() }),
-      isPersistent: true,
-    };
-    await untilWritten(() => store.transitions.setStatus(id, message, update), signal);
-    return 'shelved';
-  }
-
-  /** Stores a run's state before it updates the job, so that a client that sees the job finished can read its result. */
-  async store({ id, delivery }: Request, record: ResultRecord, write: (() => Promise<void>) | null): Promise<void> {
-    if (write !== null && record.state === 'SUCCESS') await this.#succeeding(id);
-    const running = record.state === 'SUCCESS' ? undefined : this.#running.get(delivery);
-    if (running !== undefined) await keepLastProgress(this.#ports, id, running.continues);
-    await write?.();
-    await this.#ended(delivery, record);
-  }
-
-  /**
-   * Called before a run's SUCCESS is stored. If this process dies before the job has ended, the worker that receives
-   * the message again ends it. Never rejects, because storing the result matters more.
-   */
-  async #succeeding(id: string): Promise<void> {
-    const { store, logger } = this.#ports;
-    await store.setRecord(id, { isSucceeding: '1' }).catch((error: unknown) => {
-      logger.debug(`Job ${id}: the end of its run could not be recorded`, { error });
-    });
-  }
-
-  /**
-   * Called after a run's outcome is stored. Records the final status under the job's ID and the IDs of all jobs that it
-   * resumed.
-   */
-  async #ended(delivery: Delivery, record: ResultRecord): Promise<void> {
-    const { store, signal } = this.#ports;
-    const running = this.#running.get(delivery);
-    if (running === undefined) return;
-    const { id } = running;
-    const status = STATUS_OF_STATE.get(record.state);
-    if (status === undefined) {
-      // The state is not final (such as RETRY), so only clear the record of which worker runs the job: the next attempt
-      // may run elsewhere. Keep the job in `#running`, because this method is called again with a failure if the retry
-      // cannot be sent.
-      await untilWritten(() => store.clearWorker(id), signal).catch((error: unknown) => this.#report(id, error));
-      return;
-    }
-    this.#running.delete(delivery);
-    await closeStartedJob(running, status, record, this.#ports);
-  }
-
-  /** Makes a job's keys outlast the wait for its next attempt, which is due at the given time. Never rejects. */
-  async keepPast(id: string, timeMs: number): Promise<void> {
-    const { store, logger } = this.#ports;
-    await store.extendTtl(id, timeMs).catch((error: unknown) => {
-      logger.warn(`Job ${id} may expire before its next attempt`, { error });
-    });
-  }
-
-  /** Completes a duplicate job with the outcome of the job that had the same unique key. */
-  completeWithOutcome(request: Request, outcome: TaskMeta): Promise<void> {
-    return completeWithOutcome(request, { kind: 'ended', outcome, continues: [] }, this.#ports);
-  }
-
-  /**
-   * Called when this worker was considered dead and has registered under a new ID. Writes that ID to its running jobs,
-   * so that they are not considered lost. Late-ack jobs are skipped, because their messages were requeued for other
-   * workers.
-   */
-  async rejoined(): Promise<void> {
-    const { store, instance } = this.#ports;
-    const own = [...this.#running.values()].filter(({ acksLate }) => !acksLate);
-    await Promise.all(own.map(({ id }) => store.setRecord(id, { instance: instance() })));
-  }
-
-  /** Returns the job that now carries on the work of job `id`, or null if none does. */
-  current(id: string): Promise<CurrentJob | null> {
-    return currentJob(this.#ports.store, id);
-  }
-
-  /** Stops tracking a run in memory, without changing Redis. */
-  forget(delivery: Delivery): void {
-    this.#running.delete(delivery);
-  }
-
-  /** Undoes the running record of a job that was about to start but will not. */
-  async withdraw({ id, delivery }: Request): Promise<void> {
-    this.#running.delete(delivery);
-    await this.#ports.store.clearWorker(id).catch((error: unknown) => this.#report(id, error));
-  }
-
-  /**
-   * Handles a job that is revoked, expired or a duplicate before it starts. Returns false if the job must not be
-   * discarded now, for example because the revoke is or may be part of a pause. Its message has then already been
-   * acknowledged or postponed.
-   */
-  async mayDiscard(request: Request, reason: DiscardReason): Promise<boolean> {
-    const { store, backend, logger, park, recall } = this.#ports;
-    const { id, headers, body, deliveryInfo, delivery } = request;
-    const message = recordOf(headers, body, deliveryInfo);
-    try {
-      const decision = await decideRevoked(store, request, message, reason);
-      if (decision.kind === 'undecided') {
-        await park(delivery, decision.untilMs / 1000);
-        recall(id, decision.untilMs);
+  async #decide(request: Request, step: () => Promise<Verdict>): Promise<boolean> {
+    const { signal, requeue } = this.#ports;
+    for (;;) {
+      try {
+        const verdict = await step();
+        if (verdict !== 'over') return verdict === 'passes';
+        break;
+      } catch (error) {
+        if (!signal.aborted) {
+          if (!isRetryable(error)) throw error;
+          this.#warnOfDelay(request, error);
+          await sleep(RETRY_MS, signal);
+        }
+        if (!signal.aborted) continue;
+        this.#runs.forget(request.delivery);
+        await requeue(request);
         return false;
       }
-      if (decision.kind === 'paused' || decision.kind === 'copy') {
-        const shelving = await this.shelve(request, null);
-        if (shelving === 'runs on') return await this.mayDiscard(request, reason);
-        if (shelving === 'copy') await closeIfFailed(request, this.#ports);
-        logger.info(jobStopMessage(shelving, request), request.logFields);
-        await delivery.ack();
-        return false;
-      }
-      if (decision.kind === 'revoked') {
-        // Store REVOKED even if the task ignores results. Otherwise the job would appear to be pending forever.
-        await backend.store({ taskId: id, state: REVOKED, result: CANCELLED.exception, traceback: null, children: [] });
-      } else {
-        await store.storeMessage(id, message);
-        await this.#cancel(id, message, reason);
-      }
-    } catch (error) {
-      this.#report(id, error);
     }
-    return !delivery.isSettled;
+    await request.delivery.ack();
+    return false;
   }
 
-  /**
-   * Cancels the paused jobs among these revoked IDs. Their messages are stored outside any queue or worker, so nothing
-   * else would finalize them. Never rejects.
-   */
-  async cancelShelved(ids: readonly string[]): Promise<void> {
-    const { store, logger } = this.#ports;
-    try {
-      for (const { id, record, meta } of await store.read(ids)) {
-        if (record?.shelvedAt == null || record.resumedAs !== null || meta?.paused === true) continue;
-        await this.#cancel(id, await store.messageIfValid(id));
-      }
-    } catch (error) {
-      logger.error('Paused jobs that were revoked could not be cancelled', { error });
-    }
-  }
-
-  /** Marks a job that is not running as cancelled, and fails the chain or chord in its message. */
-  async #cancel(id: string, message: MessageRecord | null, reason: DiscardReason = 'revoked'): Promise<void> {
-    const { store, backend, followUps, signal } = this.#ports;
-    const follow: IdleJobPorts['follow'] = (...of) => followUps.followCancelled(...of);
-    const exception = toWireException(new TaskRevokedError(reason));
-    await untilWritten(
-      () => finishIdleJob({ store, backend, follow }, id, message, { state: REVOKED, exception }),
-      signal,
+  #warnOfDelay({ id, name }: Request, error: unknown): void {
+    const now = performance.now();
+    if (now < this.#nextWarningMs) return;
+    this.#nextWarningMs = now + WARNING_INTERVAL_MS;
+    this.#ports.logger.warn(
+      `Job ${name}[${id}] is delayed: its state cannot be read or written. Other jobs may wait too`,
+      { error },
     );
   }
 
-  async #start(request: Request, known: KnownJob): Promise<StartResult> {
-    const { id, delivery, acksLate } = request;
-    if (!acksLate && !this.#hasAckedEarly) this.#ports.onFirstEarlyAck?.();
-    this.#hasAckedEarly ||= !acksLate;
-    // Tracked before the reply, so that `rejoined` finds the job.
-    const [continues, call] = [predecessors.get(request) ?? [], this.#ports.callOf(request)];
-    this.#running.set(delivery, { id, continues, startedAt: null, acksLate, call, known });
-    const start = await this.#recordStart(request, known);
-    if (start.result !== 'started') this.#running.delete(delivery);
-    else if (this.#running.has(delivery)) {
-      this.#running.set(delivery, {
-        id,
-        continues,
-        startedAt: start.known.startedAt,
-        acksLate,
-        call,
-        known: start.known,
-      });
+  async #complete(request: Request): Promise<Verdict> {
+    const { store, succession } = this.#ports;
+    const { stored, known } = await this.#waits.unlessStopped(() => this.#registerOrRead(request));
+    this.#known.set(request, known);
+    if (stored === null) return 'passes';
+    if (stored.record?.resumedAs != null) return this.#drop(request, 'copy');
+    if (readStatus(stored.meta?.status) === 'cancelled') {
+      // The job was cancelled. Mark it as revoked and let it pass, so that the next check discards it like any revoked
+      // task.
+      request.isRevoked = true;
+      return 'passes';
     }
-    return start.result;
+    const decision = await succession.of(request, stored);
+    const repeated = await this.#settleRepeated(request, stored, decision.kind === 'starts' ? decision.continues : []);
+    if (repeated !== null) return repeated;
+    if (decision.kind === 'ended') {
+      await completeWithOutcome(request, decision, this.#ports);
+      return 'over';
+    }
+    await this.#register(request, { stored, known }, decision.kind === 'starts');
+    if (decision.kind === 'waits') {
+      await this.#parkFor(request, stored);
+      return 'away';
+    }
+    await liftExpiryIfStarted(store, request, stored, decision.continues);
+    if (request.headers.custom[RESUMES_HEADER] !== undefined) predecessors.set(request, decision.continues);
+    // A job that is resumed while it stops for a pause is requeued under its own id, after it has given up its unique key.
+    else if (request.deliveryInfo.redelivered && stored.record?.startedAt != null) predecessors.set(request, []);
+    return 'passes';
   }
 
-  async #recordStart(request: Request, known: KnownJob): Promise<Omit<JobStart, 'problems'>> {
-    const { store, nodename, instance, logger, signal } = this.#ports;
-    const { id, name, headers, body, deliveryInfo, acksLate } = request;
-    const runnerOf = (): Runner => {
-      if (signal.aborted) throw new WorkerShutdownError();
-      return { instance: instance(), worker: nodename, acksLate };
-    };
-    const warn = ({ problems }: Pick<JobStart, 'problems'>): void => {
-      for (const { message } of problems) logger.warn(`Job ${name}[${id}]: ${message}`);
-    };
+  /**
+   * Registers a job that is probably new in the same exchange as its read, and then returns `stored: null`. A job that a
+   * manager has sent, or that has been here before, is only read, so that its message is not sent to Redis in vain.
+   */
+  #registerOrRead(request: Request): Promise<{ stored: StoredJob | null; known: KnownJob }> {
+    const { transitions } = this.#ports.store;
+    const { id, headers, kwargs, deliveryInfo } = request;
+    const isManaged = isJobMessage(headers.custom, kwargs) || headers.custom[RESUMES_HEADER] !== undefined;
+    const isFirst = !isManaged && !deliveryInfo.redelivered && !isLaterAttempt(headers, headers.custom);
+    const arrival = isFirst ? this.#arrivalOf(request, true) : null;
+    if (arrival === null) return transitions.read(id);
+    return transitions.registerIfNew(id, arrival).catch((error: unknown) => {
+      if (isOutage(error)) throw error;
+      // `#register` meets the error again, and reports it.
+      return transitions.read(id);
+    });
+  }
+
+  /** Returns null if the job's registration is left to its start. */
+  #arrivalOf(request: Request, isComplete: boolean): Arrival | null {
+    const { headers, body, deliveryInfo } = request;
+    const etaMs = request.hasFutureEta && !isLaterAttempt(headers, headers.custom) ? request.etaMs : null;
+    // The records of prefetched jobs would use up the memory that jobs need to start and finish.
+    const canWait = etaMs === null && headers.custom[RESUMES_HEADER] === undefined && isComplete;
+    if (canWait && this.#ports.isRedisFull()) return null;
+    return { message: recordOf(headers, body, deliveryInfo), isComplete, etaMs };
+  }
+
+  /**
+   * Handles a job whose worker died between its success and the ack: does whatever that worker left undone, instead of
+   * running or pausing the job. Returns null for any other job. A resumed job must have inherited its follow-up tasks.
+   */
+  async #settleRepeated(request: Request, stored: StoredJob, continues: readonly string[]): Promise<Verdict | null> {
+    const { record } = stored;
+    // A stored SUCCESS alone proves nothing, because an earlier call may have had the same id.
+    if (!request.deliveryInfo.redelivered || record === null || !(record.isSucceeding || record.hasEnded)) return null;
+    const earlier = await checkEarlierSuccess(request, this.#ports);
+    if (earlier === 'none') return null;
+    if (earlier === 'again') {
+      await request.delivery.requeue();
+      return 'away';
+    }
+    if (!record.hasEnded)
+      await closeSucceededJob(
+        { id: request.id, continues, startedAt: record.startedAt, call: this.#ports.callOf(request) },
+        this.#ports,
+      );
+    return 'over';
+  }
+
+  /**
+   * Registers the job so that it can be listed, paused and cancelled. Its message is stored only if `isComplete`: a job
+   * that resumes another may still have to inherit arguments from it.
+   */
+  async #register(request: Request, { stored: { record }, known }: JobSnapshot, isComplete: boolean): Promise<void> {
+    const { store, logger } = this.#ports;
+    const { id } = request;
+    const arrival = known.startedAt === null ? this.#arrivalOf(request, isComplete) : null;
+    if (arrival === null) return;
     try {
-      const start = await store.transitions.start(id, known, recordOf(headers, body, deliveryInfo), runnerOf);
-      warn(start);
-      return start;
+      if (record === null || (arrival.etaMs !== null && record.etaMs === null))
+        this.#known.set(request, await store.transitions.register(id, known, arrival));
+      else if (isComplete && !known.hasMessage) await store.storeMessage(id, arrival.message);
     } catch (error) {
-      if (isOutage(error) || signal.aborted) throw error;
+      if (isOutage(error)) throw error;
       // Redis is reachable but refused a write, for example because another program has overwritten one of the job's
-      // Redis keys. If the job may start, it does, because running it matters more than recording its state.
-      const { stored, known: current } = await store.transitions.read(id);
-      const result = startResultOf(stored);
-      warn(stored);
-      if (result === 'started') logger.error(`Job ${id} is running, but its state could not be recorded`, { error });
-      return { result, known: { ...current, startedAt: current.startedAt ?? nowIso() } };
+      // Redis keys. Log the error and go on, because running the job matters more than recording its state.
+      logger.error(`Job ${id} was received, but its state could not be recorded`, { error });
     }
   }
 
-  #report(id: string, error: unknown): void {
-    this.#ports.logger.error(`Job ${id}: its state could not be recorded`, { error });
+  async #start(request: Request): Promise<Verdict> {
+    const { store, logger } = this.#ports;
+    // A start that waits for the connection would still be sent after a stopping worker has requeued the message.
+    if (!store.redis.isReady) await this.#waits.unlessStopped(() => store.transitions.read(request.id));
+    const known = this.#known.get(request) ?? NEW_JOB;
+    const result = await this.#waits.unlessStopped(() => this.#runs.start(request, known), START_GRACE_MS);
+    if (result === 'copy' || result === 'cancelled') return this.#drop(request, result);
+    if (result === 'started') {
+      liftExpiry(request);
+      return 'passes';
+    }
+    const shelving = await this.#runs.shelve(request, null);
+    if (shelving === 'runs on') return this.#start(request);
+    if (shelving === 'copy') return this.#drop(request, shelving);
+    logger.info(jobStopMessage(shelving, request), request.logFields);
+    return 'over';
+  }
+
+  async #drop(request: Request, reason: 'cancelled' | 'copy'): Promise<'over'> {
+    const { id, headers, body, delivery, deliveryInfo, logFields } = request;
+    if (reason === 'cancelled') await this.#runs.cancel(id, recordOf(headers, body, deliveryInfo));
+    else {
+      await closeIfFailed(request, this.#ports);
+      // With `keepOrder`, the job that resumes this one inherits its permit, and may not have arrived yet.
+      if (delivery.permit !== null && (await currentJob(this.#ports.store, id)) !== null) handedOn.add(request);
+    }
+    this.#ports.logger.info(jobStopMessage(reason, request), logFields);
+    return 'over';
+  }
+
+  async #parkFor({ delivery, etaMs }: Request, { record }: StoredJob): Promise<void> {
+    const waitedMs = Date.now() - (record?.waitsSinceMs ?? Date.now());
+    const delayMs = Math.min(POLL_MS.max, Math.max(POLL_MS.min, waitedMs / 4));
+    // Store the message in Redis until the next check, but at least until the job's ETA. When such a message is
+    // delivered again, its ETA is taken to have passed, so an earlier time could start the job too soon.
+    await this.#ports.park(delivery, Math.max(Date.now() + delayMs, etaMs ?? 0) / 1000);
   }
 }
 
-/** Decides as job-start.lua does, for a job whose start cannot be recorded. */
-function startResultOf({ isFlagged, meta, record }: StoredJob): StartResult {
-  if (isFlagged || meta?.paused === true || record?.shelvedAt != null) return 'paused';
-  if (record?.resumedAs != null) return 'copy';
-  return readStatus(meta?.status) === 'cancelled' ? 'cancelled' : 'started';
+/**
+ * Returns true if retrying may help. Outages and errors such as missing permissions can be fixed, but WRONGTYPE (a key
+ * used by another program) persists.
+ */
+function isRetryable(error: unknown): boolean {
+  return isOutage(error) || (error instanceof RedisReplyError && error.reply !== 'WRONGTYPE');
 }

@@ -1,5 +1,6 @@
-/** Returns the log message that explains why a job stopped or did not start. */
+/** The log messages that explain why a job stopped or did not start. */
 import { sentences } from '../../../log.ts';
+import type { Waits } from '../../../protocol/waits.ts';
 import type { Shelving } from '../store/store.ts';
 import type { Request } from '../../../worker/request/request.ts';
 
@@ -12,4 +13,9 @@ export function jobStopMessage(reason: Exclude<Shelving, 'runs on'>, { name, id 
     case 'copy':
       return `Task ${name}[${id}] continues under another id`;
   }
+}
+
+export function suspensionMessage({ name, id }: Request, { steps }: Waits): string {
+  const more = steps.length > 1 ? ' and others' : '';
+  return `Task ${name}[${id}] waits in step ${JSON.stringify(steps[0]?.name ?? '')}${more}`;
 }

@@ -16,16 +16,23 @@ import { Members } from '../store/members.ts';
 import { isJobMessage } from '../../../protocol/job-message.ts';
 import { JobStore } from '../store/store.ts';
 import { earlyAckedJobs } from './early-acked-jobs.ts';
-import { JobGate } from './job-gate.ts';
+import { JobGate, type JobGatePorts } from './job-gate.ts';
+import { JobRuns } from './job-runs.ts';
 import { jobStopMessage } from './job-log-messages.ts';
 import { resetRest } from '../../../canvas/follow-ups/chain-tail.ts';
 import { JobSuccession } from './job-succession.ts';
-import { clearProgress, dueTimeOf, keepProgress } from './kept-progress.ts';
+import { clearProgress, keepProgress } from './kept-progress.ts';
+import { keepResultsForPausedJobs } from './paused-children.ts';
+import { WaitGate } from './wait-gate.ts';
+import { continuationOf } from '../../continuation/worker/continuation.ts';
 import { forgetRetryMark, isNotRetried } from './retry-marks.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 
 type Ports = Pick<Parts, 'app' | 'backend' | 'background' | 'channel' | 'config' | 'credit' | 'followUps' | 'logger'> &
-  Pick<Parts, 'nodename' | 'park' | 'revoked' | 'settlement' | 'signal' | 'state' | 'unfinished'>;
+  Pick<
+    Parts,
+    'broker' | 'nodename' | 'park' | 'revoked' | 'settlement' | 'signal' | 'state' | 'taskEvents' | 'unfinished'
+  >;
 
 export function isJob({ type, headers, kwargs }: Request): boolean {
   return type.definition.options.job === true || isJobMessage(headers.custom, kwargs);
@@ -33,14 +40,29 @@ export function isJob({ type, headers, kwargs }: Request): boolean {
 
 export class Jobs implements WorkerFeature {
   /** Undefined unless the result backend is Redis, where the state of jobs is stored. */
-  readonly gate: JobGate | undefined;
+  readonly runs: JobRuns | undefined;
+  readonly waits: WaitGate;
+  readonly #gate: JobGate | undefined;
+  readonly #store: JobStore | undefined;
   readonly #parts: Ports;
   /** The calls whose progress is obsolete once their request is acknowledged. */
   readonly #clearsAfterAck = new WeakMap<Request, string>();
 
-  constructor(parts: Ports, gate = openJobGate(parts)) {
+  constructor(parts: Ports, ports = jobPortsOf(parts), runs = ports && new JobRuns(ports)) {
     this.#parts = parts;
-    this.gate = gate;
+    this.#store = ports?.store;
+    this.runs = runs;
+    this.#gate = ports && runs && new JobGate(ports, runs);
+    this.waits = new WaitGate(parts, (request) => (isJob(request) ? runs : undefined));
+  }
+
+  async start(): Promise<void> {
+    this.waits.start();
+    if (this.#store !== undefined) void keepResultsForPausedJobs(this.#store, this.#parts);
+  }
+
+  close(): Promise<void> {
+    return this.waits.close();
   }
 
   received(request: Request): GateResult {
@@ -59,29 +81,28 @@ export class Jobs implements WorkerFeature {
 
   /** This stores STARTED even without `trackStarted`. Python's job managers recognize a running job by that state. */
   tracks({ delivery }: Request): boolean {
-    return this.gate?.isRunning(delivery) === true;
+    return this.runs?.isRunning(delivery) === true;
   }
 
   ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
-    if (end.kind === 'discarded') return this.#gateIfRunning(request)?.withdraw(request);
-    if (end.kind !== 'retry') return undefined;
-    void this.#gateIfRunning(request)?.keepPast(request.id, dueTimeOf(end.plan));
-    return keepProgress(request, end, this.#parts);
+    if (end.kind === 'discarded') return this.#runsIfRunning(request)?.withdraw(request);
+    return continuationOf(request)?.kind === 'retry' ? keepProgress(request, end, this.#parts) : undefined;
   }
 
   settle(request: Request, end: RequestOutcome): Promise<boolean> | undefined {
-    const { gate } = this;
-    if (gate === undefined) return undefined;
-    if (end.kind === 'paused') return this.#pause(gate, request, end.progress).then(() => true);
+    const { runs } = this;
+    if (end.kind === 'retry' && end.plan.waits !== undefined) return this.waits.suspend(request, end.plan.waits);
+    if (runs === undefined) return undefined;
+    if (end.kind === 'paused') return this.#pause(runs, request, end.progress).then(() => true);
     if (!isJob(request)) return undefined;
-    if (end.kind === 'discarded') return gate.mayDiscard(request, end.reason).then((mayDiscard) => !mayDiscard);
+    if (end.kind === 'discarded') return runs.mayDiscard(request, end.reason).then((mayDiscard) => !mayDiscard);
     if (end.kind !== 'joined') return undefined;
-    const store = (): Promise<void> => gate.completeWithOutcome(request, end.outcome);
+    const store = (): Promise<void> => runs.completeWithOutcome(request, end.outcome);
     return settleJoined(request, end.outcome, this.#parts.settlement.ports, store).then(() => true);
   }
 
   storing(request: Request, record: ResultRecord, store: (() => Promise<void>) | null): Promise<void> | undefined {
-    return this.gate?.store(request, record, store);
+    return this.runs?.store(request, record, store);
   }
 
   /** A message that is not acknowledged yet may be delivered again, and needs its steps until then. */
@@ -93,28 +114,28 @@ export class Jobs implements WorkerFeature {
   }
 
   settled(delivery: Delivery): void {
-    this.gate?.forget(delivery);
+    this.runs?.forget(delivery);
   }
 
   left(request: Request): void {
     const { ack, delivery, end } = request;
-    if (end?.kind === 'retry') forgetRetryMark(request, this.#parts);
+    if (continuationOf(request)?.kind === 'retry') forgetRetryMark(request, this.#parts);
     else if (end?.kind === 'success' && end.call !== undefined) this.#clearAfterAck(request);
-    const gate = end === null ? this.#gateIfRunning(request) : undefined;
-    if (gate === undefined) return;
-    gate.forget(delivery);
+    const runs = end === null ? this.#runsIfRunning(request) : undefined;
+    if (runs === undefined) return;
+    runs.forget(delivery);
     // A cold shutdown undoes the early ack of a job that is recorded as running, but has not started.
     if (ack.state === 'undoable')
-      ack.reply.then((isOurs) => (isOurs ? gate.withdraw(request) : undefined)).catch(() => undefined);
+      ack.reply.then((isOurs) => (isOurs ? runs.withdraw(request) : undefined)).catch(() => undefined);
   }
 
   async revoked(ids: readonly string[]): Promise<void> {
-    await this.gate?.cancelShelved(ids);
+    await this.runs?.cancelShelved(ids);
   }
 
   rejoined(): void {
-    if (this.gate !== undefined)
-      this.#parts.background.run('updating the records of running jobs', this.gate.rejoined());
+    if (this.runs !== undefined)
+      this.#parts.background.run('updating the records of running jobs', this.runs.rejoined());
   }
 
   /**
@@ -123,7 +144,7 @@ export class Jobs implements WorkerFeature {
    */
   #enter(request: Request): JobGate | undefined {
     const { type } = request;
-    const gate = isJob(request) ? this.gate : undefined;
+    const gate = isJob(request) ? this.#gate : undefined;
     request.acksLate = gate === undefined ? type.acksLate : (type.definition.options.acksLate ?? true);
     return gate;
   }
@@ -138,14 +159,14 @@ export class Jobs implements WorkerFeature {
     this.#parts.background.run('deleting the steps of a task', clearing);
   }
 
-  #gateIfRunning(request: Request): JobGate | undefined {
-    return this.tracks(request) ? this.gate : undefined;
+  #runsIfRunning(request: Request): JobRuns | undefined {
+    return this.tracks(request) ? this.runs : undefined;
   }
 
   /** Shelves a job and stores PAUSED. If it was resumed or cancelled while its handler stopped, it is requeued or revoked. */
-  async #pause(gate: JobGate, request: Request, progress: unknown): Promise<void> {
+  async #pause(runs: JobRuns, request: Request, progress: unknown): Promise<void> {
     const { ports } = this.#parts.settlement;
-    const shelving = await gate.shelve(request, progress).catch((error: unknown) => {
+    const shelving = await runs.shelve(request, progress).catch((error: unknown) => {
       if (!isOutage(error)) throw error;
       // The worker is stopping, and the message may be the job's only copy. The next worker shelves it.
       return 'runs on' as const;
@@ -157,11 +178,11 @@ export class Jobs implements WorkerFeature {
   }
 }
 
-function openJobGate(parts: Ports): JobGate | undefined {
+function jobPortsOf(parts: Ports): JobGatePorts | undefined {
   const { app, config, logger, backend, followUps, nodename, signal, park } = parts;
   if (backend.redis === null) return undefined;
-  const store = new JobStore(backend.redis, jobKeys(config, backend.redis.clusterPrefix ?? ''), (ids) =>
-    app.control.revoke(ids),
+  const store = new JobStore(backend.redis, jobKeys(config, backend.redis.clusterPrefix ?? ''), (ids, options) =>
+    app.control.revoke(ids, options),
   );
   let members: Members | undefined;
   const succession = new JobSuccession({
@@ -173,7 +194,8 @@ function openJobGate(parts: Ports): JobGate | undefined {
     members: () =>
       (members ??= new Members(app.broker, brokerSettings(config, 'write').keys, config.celeriacLeaseSeconds)),
   });
-  return new JobGate({
+  return {
+    resultSeconds: Math.ceil(config.resultExpires ?? 0),
     store,
     backend,
     succession,
@@ -190,5 +212,5 @@ function openJobGate(parts: Ports): JobGate | undefined {
     onFirstEarlyAck: () => parts.channel.reconciler.add(earlyAckedJobs(store, parts.state)),
     recall: (id, atMs) => void parts.revoked.endAt(id, atMs),
     requeue: (request) => parts.unfinished.requeue([request]),
-  });
+  };
 }

@@ -1,9 +1,10 @@
 /** Keeps the progress of a task, job or not, for its next attempt, and deletes it after a success. */
 import { CALL_HEADER } from '../../../protocol/origin.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
-import type { RetryOutcome } from '../../../tasks/outcome/outcome.ts';
+import { isSuspended } from '../../../tasks/outcome/outcome.ts';
 import type { RetryPlan } from '../../../tasks/outcome/predicates.ts';
 import type { Parts } from '../../../worker/parts.ts';
+import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import { predecessors } from '../../continuation/worker/continuation.ts';
 import { callOf, inheritedCall, readCall } from '../store/call.ts';
@@ -17,11 +18,15 @@ type Ports = Pick<Parts, 'backend' | 'config' | 'logger'>;
  * Passes the call's hash on to the retry, and makes the progress outlast the wait. Returns undefined for a task that
  * cannot have progress, whose retry stays exactly as Celery sends it.
  */
-export function keepProgress(request: Request, outcome: RetryOutcome, ports: Ports): Promise<void> | undefined {
-  const known = outcome.call ?? inheritedCall(request.headers.custom);
-  // A run that crashed, or the job that this one resumes, may have stored steps that this run has not reached.
-  if (known === undefined && !request.deliveryInfo.redelivered && !predecessors.has(request)) return undefined;
-  return keep(request, known, dueTimeOf(outcome.plan), ports);
+export function keepProgress(request: Request, end: RequestOutcome, ports: Ports): Promise<void> | undefined {
+  const { bind, job, defaultRetryDelay } = request.type.definition.options;
+  const known = (end.kind === 'retry' ? end.call : undefined) ?? inheritedCall(request.headers.custom);
+  // A run that crashed, or the job that this one resumes, may have stored steps that no outcome has reported.
+  const mayHaveSteps =
+    end.kind === 'retry' ? request.deliveryInfo.redelivered || predecessors.has(request) : bind || job === true;
+  if (known === undefined && !mayHaveSteps) return undefined;
+  const dueMs = end.kind === 'retry' ? dueTimeOf(end.plan) : Date.now() + defaultRetryDelay * 1000;
+  return keep(request, known, dueMs, ports);
 }
 
 async function keep(request: Request, known: string | undefined, dueMs: number, ports: Ports): Promise<void> {
@@ -30,7 +35,8 @@ async function keep(request: Request, known: string | undefined, dueMs: number, 
   const call = known ?? callOf(config, await readCall(config, delivery.raw));
   request.headers = { ...headers, custom: { ...headers.custom, [CALL_HEADER]: call } };
   markRetry(request);
-  if (backend.values.progress === undefined) return;
+  // wait-gate.ts keeps the progress of a suspended task.
+  if (backend.values.progress === undefined || isSuspended(request.end)) return;
   // Not awaited: during an outage of the result backend, the retry would exist only in this process.
   progressOf(id, call, ports)
     .keepPast(dueMs)

@@ -58,7 +58,9 @@ export async function audited(
 function describeChange(isJobRoute: boolean, id: string, { input, reply }: Handled) {
   const body = reply instanceof Reply && isObjectNotArray(reply.body) ? reply.body : {};
   // A request that creates a job has no id in its path, so take the id from the response.
-  if (isJobRoute) return { jobId: id || String(body['job_id']) };
+  // Of a value that is sent to a job, only the name is audited.
+  if (isJobRoute)
+    return { jobId: id || String(body['job_id']), ...(typeof input['name'] === 'string' && { detail: input['name'] }) };
   // Keep task arguments out of the audit log.
   const { args: _args, kwargs: _kwargs, ...auditedInput } = input;
   const detail = `${id} ${JSON.stringify(auditedInput)} ${String(body['message'])}`;

@@ -20,6 +20,7 @@ import type { Call } from './operation.ts';
 import { Reply } from './reply.ts';
 import { scopedKey } from '../../../protocol/scope.ts';
 import { currentHeaders } from '../../../tasks/context/passed-headers.ts';
+import { isBuiltinTask, SEND_TO_JOB } from '../../../protocol/builtin-tasks.ts';
 
 type RawBody = z.output<typeof CreateJob>;
 /** The request body with its null fields removed. */
@@ -54,6 +55,9 @@ export async function create(context: Call<RawBody>): Promise<JobReply> {
     throw new ForbiddenError(`no worker consumes the queue ${body.queue}`);
   }
   maySend(body.task_name);
+  // Celery's built-in tasks run the tasks that their arguments name.
+  if (isBuiltinTask(body.task_name) && dumps([options.args ?? [], options.kwargs]).includes(SEND_TO_JOB))
+    maySend(SEND_TO_JOB);
   const warnings = await warningsFor(context, body);
   const [warning] = warnings;
   if (body.strict === true && warning !== undefined)

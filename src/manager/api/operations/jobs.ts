@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { ForbiddenError } from '../../../errors.ts';
 import { locationOf, principalOf } from '../context.ts';
-import { CheckpointDocument, JobDocument, JobListDocument, LogDocument } from '../documents.ts';
+import { CheckpointDocument, JobDocument, JobListDocument, LogDocument, SentValueDocument } from '../documents.ts';
 import { findClaim, storeKey, REPLAYED } from '../idempotency.ts';
 import { read } from '../input.ts';
 import { seesAll } from '../principal.ts';
@@ -85,6 +85,24 @@ export const JOB_OPERATIONS = [
           : toJson(await call.manager[`${verb}Job`](call.id)),
     }),
   ),
+  operation({
+    id: 'sendToJob',
+    method: 'post',
+    path: '/jobs/{id}/values',
+    summary:
+      'Send a value to a job, for its step task.waitFor. Only admins may, so that no owner can approve their own job',
+    subject: 'sending a value to a job',
+    jobAction: () => 'send',
+    input: z.strictObject({ name: z.string().describe('The name of the step'), value: z.unknown().optional() }),
+    output: SentValueDocument,
+    docs: {
+      responses: { 200: 'The job has the value', 409: 'The job has ended, or has another value with this name' },
+    },
+    async handle({ manager, id, input }) {
+      const { jobId, isAwaited, isRepeated } = await manager.sendToJob(id, input.name, input.value);
+      return { job_id: jobId, awaited: isAwaited, repeated: isRepeated };
+    },
+  }),
   operation({
     id: 'deleteJob',
     method: 'delete',

@@ -4,7 +4,7 @@ import type { TaskRecord } from '../../../features/history/record.ts';
 import type { FleetPorts } from '../../base/fleet.ts';
 import type { BlockingCall } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
-import { isSuspended, retryingSince } from './runs.ts';
+import { retryingSince } from './runs.ts';
 
 /** Each call costs one command. */
 const MAX_CALLS = 100;
@@ -41,7 +41,7 @@ export class BlockedKeys {
 function isWaiting(task: TaskRecord): boolean {
   const [before, last] = task.steps.filter(({ state }) => state === 'RECEIVED').slice(-2);
   return (
-    isSuspended(task) ||
+    task.reason === 'suspended' ||
     (task.retries ?? last?.retries ?? 0) === 0 ||
     (last !== undefined && last.retries === before?.retries)
   );

@@ -1,9 +1,8 @@
 /** Finds the long runs behind which prefetched tasks wait. Their queue may be empty, and so show nothing. */
-import type { TaskRecord } from '../../../features/history/record.ts';
+import { isRunning, type TaskRecord } from '../../../features/history/record.ts';
 import { Fleet, type FleetPorts } from '../../base/fleet.ts';
 import { queryTasks } from '../../base/worker-reports.ts';
 import { THRESHOLDS } from '../thresholds.ts';
-import { isSuspended } from './runs.ts';
 
 /** Each worker costs one broadcast. */
 const MAX_WORKERS = 5;
@@ -11,7 +10,7 @@ const MAX_WORKERS = 5;
 /** Asks only the workers whose runs are all long, and that have received a task of another type. */
 export async function readBlockingRuns(ports: FleetPorts, tasks: readonly TaskRecord[]): Promise<string[]> {
   const nowMs = Date.now();
-  const running = tasks.filter((task) => task.state === 'STARTED' && !isSuspended(task));
+  const running = tasks.filter(isRunning);
   const workers = new Set(running.map(({ worker }) => worker));
   for (const { worker, atMs } of running) if (nowMs - atMs < THRESHOLDS.hungMs) workers.delete(worker);
   const received = tasks.filter(

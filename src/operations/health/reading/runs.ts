@@ -1,5 +1,5 @@
 /** Collects the runs of each task type from the history. */
-import { MAX_STEPS, type TaskRecord } from '../../../features/history/record.ts';
+import { isRunning, MAX_STEPS, type TaskRecord } from '../../../features/history/record.ts';
 import type { TaskStatisticsRow } from '../../../features/history/statistics/task-statistics.ts';
 import { latestOutcomes } from '../latest-outcomes.ts';
 import type { Run, TaskSymptoms } from '../symptoms.ts';
@@ -31,14 +31,14 @@ export function runsByName(
   const latest = latestOutcomes(tasks, sinceMs);
   const byName = new Map([...latest.keys()].map((name) => [name, empty()]));
   for (const task of tasks) {
-    const { id, name, state, atMs, steps } = task;
+    const { id, name, atMs, steps } = task;
     if (name === undefined) continue;
     let type = byName.get(name);
     if (type === undefined) byName.set(name, (type = empty()));
     // A failure before the first start was not a run, as with a dead letter that has been requeued since.
     const start = steps.findIndex((step) => step.state === 'STARTED' && step.isDerived !== true);
     const isReported = (task.recordedAtMs ?? atMs) >= sinceMs && start !== -1;
-    if (state === 'STARTED' && !isSuspended(task)) type.running.push({ id, sinceMs: atMs, worker: task.worker });
+    if (isRunning(task)) type.running.push({ id, sinceMs: atMs, worker: task.worker });
     if (task.parentId === undefined) type.arrivals.push(task.sentAtMs ?? steps[0]?.atMs ?? atMs);
     const retriedSinceMs = isTrimmed(task) ? retryingSince(task) : null;
     for (const step of isReported ? steps.slice(start) : []) {
@@ -56,9 +56,6 @@ export function runsByName(
     return { name, ...type, latest: latest.get(name) ?? null, usual: usualIn(rows.get(name), type.runs.length) };
   });
 }
-
-/** True for a job that waits in Redis for a step. It is STARTED, but does not run. */
-export const isSuspended = ({ reason }: TaskRecord): boolean => String(reason) === 'suspended';
 
 const isTrimmed = ({ steps }: TaskRecord): boolean => steps.length >= MAX_STEPS;
 

@@ -4,6 +4,7 @@ import { condition, extentOf, ranked, sum, taskCount, type Condition } from '../
 import type { BlockingCall, Run, Symptoms, TaskSymptoms, Usual } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 import { blockingRuns, HUNG_REMEDY } from './slots.ts';
+import { isBuiltinTask } from '../../../protocol/builtin-tasks.ts';
 
 /** Without statistics, only the oldest runs count as usual, so that a lasting incident does not. */
 const OLDEST_RUNS = { min: 20, share: 0.1 };
@@ -111,7 +112,7 @@ function blocksKey({ name, runs }: Compared, all: readonly BlockingCall[]): Cond
 
 function retrying(task: Compared): Condition | null {
   // A task that polls, such as `celery.chord_unlock`, retries by design.
-  const polls = task.name.startsWith('celery.') || shareOf(task.usual, 'retried') >= THRESHOLDS.maxShare.retried;
+  const polls = isBuiltinTask(task.name) || shareOf(task.usual, 'retried') >= THRESHOLDS.maxShare.retried;
   const share = polls ? null : unusualShare(task, 'retried');
   if (share === null) return null;
   const isRetry = ({ outcome }: Run): boolean => outcome === 'retried';

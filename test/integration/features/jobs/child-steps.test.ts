@@ -21,7 +21,7 @@ async function open(args: string[] = [], env: Record<string, string> = {}) {
   const lines = async (start: string) =>
     ((await port.command('LRANGE', 'did', 0, -1)) as string[]).filter((line) => line.startsWith(start));
   const childOf = async (id: string) => {
-    await until('the wait', async () => (await app.asyncResult(id).state()) === 'RETRY');
+    await until('the wait', async () => ((await manager.getJob(id)).waiting?.steps.length ?? 0) > 0);
     return (await manager.getJob(id)).steps?.[0]?.taskId as string;
   };
   const go = (name: string) => port.command('SET', `go:${name}`, '1');
@@ -64,11 +64,18 @@ test('cancelling the job revokes its child', async () => {
   await expect(app.asyncResult(child).get()).rejects.toMatchObject({ name: 'TaskRevokedError' });
 });
 
-test('a step without an outcome within result_expires throws, and has sent once', async () => {
-  const { app, port } = await open([], { RESULT_EXPIRES: '2' });
+test('a step waits beyond result_expires while its call is queued, and throws once the message is gone', async () => {
+  const { app, port, lines } = await open([], { RESULT_EXPIRES: '1' });
   const result = await app.sendTask('parent', { args: ['lost', { queue: 'unserved' }] });
-  await expect(result.get()).rejects.toThrow('has found no outcome of child');
+  const dueTimes = new Set<unknown>();
+  await until('two checks', async () => {
+    const [, score] = (await port.command('ZRANGE', 'celeriac:parked:celery', 0, 0, 'WITHSCORES')) as string[];
+    return score !== undefined && dueTimes.add(score).size >= 3;
+  });
+  expect(await lines('parent runs')).toHaveLength(1);
   expect(await port.command('LLEN', 'unserved')).toBe(1);
+  await port.command('DEL', 'unserved');
+  await expect(result.get()).rejects.toThrow('has found no outcome of child');
 });
 
 describe('a step whose child fails', () => {

@@ -66,7 +66,7 @@ test("a task fails with its own error although a failed step's call cannot be fo
   const app = open();
   const child = app.task('child', () => Promise.reject(new Error('declined')));
   const parent = app.task('parent', { bind: true }, async (task) => {
-    await task.step('call', child.s()).catch(async (error: unknown) => {
+    await task.call('call', child.s()).catch(async (error: unknown) => {
       if (String(error).includes('declined')) await denyCheckpoints();
       throw error;
     });

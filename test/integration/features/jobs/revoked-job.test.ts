@@ -5,7 +5,6 @@ import { startTestWorker } from '../../../../src/testing/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { makeDue } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
 
 const redis = useRedis();
@@ -41,16 +40,14 @@ test('revoking a paused job also revokes the task for which its step waits', asy
   app.configure({ logger: keepingLogger([]) });
   const child = app.task('child', () => 1);
   const parent = app.task('parent', { bind: true, job: true, queue: 'jobs' }, (task) =>
-    task.step('call', child.s().set({ countdown: 600 })),
+    task.call('call', child.s().set({ countdown: 600 })),
   );
   autoClose(await startTestWorker(app, { queues: ['jobs', 'celery'] }));
   const result = await parent.delay();
-  await until('the job to wait', async () => (await result.state()) === 'RETRY');
-  const { steps } = await autoClose(new JobManager(app)).pauseJob(result.id);
-  await until('the pause', async () => {
-    await makeDue(app.broker, 'jobs');
-    return (await result.state()) === 'PAUSED';
-  });
+  const manager = autoClose(new JobManager(app));
+  await until('the job to wait', async () => (await manager.getJob(result.id).catch(() => null))?.waiting != null);
+  const { steps } = await manager.pauseJob(result.id);
+  await until('the pause', async () => (await result.state()) === 'PAUSED');
   await result.revoke();
   await expect(app.asyncResult(String(steps?.[0]?.taskId)).get({ timeout: 60 })).rejects.toThrow('revoked');
 });

@@ -58,9 +58,10 @@ describe('an interrupted job with checkpointed steps', () => {
 
   test('a failed job shows its steps, and resumes at the failed one', async () => {
     const id = await failedJob('resumed');
+    const timed = { startedAt: expect.any(String), duration: expect.any(Number) };
     expect((await manager.getJob(id)).steps).toEqual([
-      { name: 'r.0', state: 'completed', attempts: 1, duration: expect.any(Number), error: null },
-      { name: 'r.1', state: 'failed', attempts: 2, duration: expect.any(Number), error: 'Error: refused' },
+      { name: 'r.0', state: 'completed', attempts: 1, ...timed, error: null },
+      { name: 'r.1', state: 'failed', attempts: 2, ...timed, error: 'Error: refused' },
     ]);
     const { stdout } = await promisify(execFile)(process.execPath, [
       cli,

@@ -19,7 +19,7 @@ import type { Outcome } from '../../../../src/tasks/outcome/outcome.ts';
 import { LimitedSet } from '../../../../src/util/values/limited-set.ts';
 import { LamportClock } from '../../../../src/util/values/lamport-clock.ts';
 import { followUps } from '../../../../src/worker/canvas/follow-ups.ts';
-import type { JobGate } from '../../../../src/features/jobs/worker/job-gate.ts';
+import type { JobRuns } from '../../../../src/features/jobs/worker/job-runs.ts';
 import { Features } from '../../../../src/worker/settling/features.ts';
 import { Settlement } from '../../../../src/worker/settling/settle.ts';
 import { TaskEvents } from '../../../../src/worker/reporting/task-events.ts';
@@ -67,7 +67,7 @@ async function settle(
     store?: (record: ResultRecord) => void;
     sendRetry?: () => Promise<void>;
     body?: { args: unknown[] };
-    jobs?: JobGate;
+    jobs?: JobRuns;
   } = {},
 ): Promise<Settled> {
   const steps: string[] = [];
@@ -115,7 +115,8 @@ async function settle(
       return { ...request.headers, retries: 1, eta: '2026-01-01T00:00:05+00:00' };
     },
   });
-  if (given.jobs !== undefined) features.push(new Jobs({ settlement } as never, given.jobs));
+  if (given.jobs !== undefined)
+    features.push(new Jobs({ settlement, backend: { redis: null } } as never, undefined, given.jobs));
   await settlement.settle(request, outcome);
   const events = told.map(({ hostname: _h, utcoffset: _u, pid: _p, clock: _c, timestamp: _t, uuid, ...own }) => {
     expect(uuid).toBe('id-1');
@@ -360,10 +361,9 @@ test.each<[string, Outcome, object, string[]]>([
 test("a job's retry is sent even if its state cannot be stored, as in a long outage", async () => {
   const jobs = {
     isRunning: () => true,
-    keepPast: async () => undefined,
-    store: (...[, , write]: Parameters<JobGate['store']>) => write?.(),
+    store: (...[, , write]: Parameters<JobRuns['store']>) => write?.(),
     forget: () => undefined,
-  } as unknown as JobGate;
+  } as unknown as JobRuns;
   const store = (): never => {
     throw new BackendError('too much waits');
   };
@@ -416,7 +416,7 @@ test.each([
   ['cancelled', 'Discarding revoked task: t.t[id-1]', ['task-revoked']],
   ['copy', 'Task t.t[id-1] continues under another id', []],
 ])('the worker logs the final state of a job that pauses: %s', async (hold, sentence, types) => {
-  const jobs = { isRunning: () => true, shelve: async () => hold, forget: () => undefined } as unknown as JobGate;
+  const jobs = { isRunning: () => true, shelve: async () => hold, forget: () => undefined } as unknown as JobRuns;
   const outcome: Outcome = { kind: 'paused', progress: null, runtimeSeconds: 1 };
   const { steps, lines, events } = await settle(outcome, { options: late, jobs });
   expect([steps, lines]).toEqual([['ack'], [`INFO ${sentence}`]]);

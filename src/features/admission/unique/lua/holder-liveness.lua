@@ -20,7 +20,10 @@ end
 --   nil       the message is still queued, is on its way to a worker, or was lost; only a search can determine which
 -- `is_unsure` is true after a Redis outage, when live workers may look dead because they could not renew their leases.
 local function liveness_of(holder, time, is_unsure)
-  if holder.early and not is_unsure and not has_lease(members_key, holder.by, time) then return 'gone' end
+  if holder.early and not is_unsure and not has_lease(members_key, holder.by, time) then
+    -- A task that was suspended has a message again, which outlives its worker.
+    if not holder.tag or redis.call('HEXISTS', unacked_key, holder.tag) == 0 then return 'gone' end
+  end
   local has_expired = holder.expires and holder.expires < time
   if has_expired or is_revoked(holder) then
     -- The task is expired or revoked, so it keeps its unique key only if it is already running. It may be running if it

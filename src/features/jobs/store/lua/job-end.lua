@@ -19,7 +19,7 @@ end
 redis.call('DEL', FLAG)
 -- The job ends even if another program has overwritten its record.
 redis.pcall('HSET', RECORD, 'ended', '1', 'ended_as', status, 'ended_at', ARGV[13])
-redis.pcall('HDEL', RECORD, 'held_at', 'instance', 'worker', 'acks_late', 'succeeding')
+redis.pcall('HDEL', RECORD, 'held_at', 'instance', 'worker', 'acks_late', 'succeeding', 'waiting')
 redis.call('EXPIRE', RECORD, SECONDS)
 index_job(INDEX, 5)
 

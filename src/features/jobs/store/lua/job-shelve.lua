@@ -11,7 +11,7 @@ if redis.call('HEXISTS', KEYS[1], 'resumed_as') == 1 then return 'copy' end
 if is_cancelled(KEYS[4]) then return 'cancelled' end
 if redis.call('HDEL', KEYS[1], 'unpaused') == 1 and redis.call('EXISTS', KEYS[2]) == 0 then return 'runs on' end
 redis.call('HSET', KEYS[1], 'message', ARGV[2], 'held_at', ARGV[1])
-redis.call('HDEL', KEYS[1], 'instance', 'worker', 'acks_late', 'message_z', 'ended', 'ended_as', 'ended_at')
+redis.call('HDEL', KEYS[1], 'instance', 'worker', 'acks_late', 'message_z', 'ended', 'ended_as', 'ended_at', 'waiting')
 -- Set the pause flag again, now without a TTL, because a pause can last indefinitely. celeriac recognizes a paused job
 -- by the `held_at` field set above, but Python job managers know only this flag.
 redis.call('SET', KEYS[2], '1')

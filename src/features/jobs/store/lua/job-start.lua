@@ -27,7 +27,7 @@ if needs_message then
   redis.call('HSET', RECORD, ARGV[17], ARGV[18])
 end
 redis.call('HDEL', RECORD, 'waits_since', 'succeeding', 'ended', 'ended_as', 'ended_at', 'unpaused', 'restarted_as',
-  'restart_sent')
+  'restart_sent', 'waiting')
 redis.call('EXPIRE', RECORD, SECONDS)
 write_status()
 return 'started'

@@ -9,6 +9,7 @@ function shop(settings = {}) {
   const deliver = app.task(
     'deliver',
     { bind: true },
+    // oxlint-disable-next-line typescript/no-deprecated -- the form that 1.1.0 released
     async (task, id: number) => (await task.step('load', load.s(id))).id,
   );
   return { app, load, deliver };
@@ -40,7 +41,7 @@ test('without a result backend, the step fails before it sends', async () => {
 
 test('a canvas is refused', async () => {
   const { app, load } = shop();
-  const both = app.task('both', { bind: true }, (task) => task.step('both', chain(load.si(1), load.si(2))));
+  const both = app.task('both', { bind: true }, (task) => task.call('both', chain(load.si(1), load.si(2))));
   expect(String((await runTask(both)).error)).toMatch('can run one task, but not a chain');
 });
 
@@ -52,5 +53,5 @@ test("runTask throws the child's error that a test supplies", async () => {
 test('a function that returns a signature causes a warning', async () => {
   const { app, load } = shop();
   const { logs } = await runTask(app.task('thunk', { bind: true }, (task) => task.step('load', () => load.s(1))));
-  expect(logs).toMatchObject([{ level: 'warn', message: expect.stringContaining('task.step(name, signature)') }]);
+  expect(logs).toMatchObject([{ level: 'warn', message: expect.stringContaining('task.call(name, signature)') }]);
 });

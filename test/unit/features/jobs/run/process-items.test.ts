@@ -2,6 +2,7 @@
 import { expect, jest, test } from '@jest/globals';
 import { MemoryKeyValue } from '../../../../../src/backend/key-value.ts';
 import { WorkerShutdownError } from '../../../../../src/errors.ts';
+import { Activity } from '../../../../../src/features/jobs/run/activity.ts';
 import { Checkpoint } from '../../../../../src/features/jobs/run/checkpoint.ts';
 import { Pause } from '../../../../../src/tasks/outcome/predicates.ts';
 import { CheckpointSchedule, inBatches, processItems } from '../../../../../src/features/jobs/run/process-items.ts';
@@ -23,8 +24,10 @@ const setUp = (saved?: unknown) => {
       task: { name: 'task', logger: console },
       isNested: false,
       hasEnded: () => false,
-      inItem: (_key: string, work: () => Promise<void>) => work().then(() => []),
-      dropLoops: async () => undefined,
+      activity: Activity.root(() => undefined),
+      enter: (_part: Activity, work: () => Promise<void>) => work(),
+      inItem: (_key: string, _item: Activity, work: () => Promise<void>) => work().then(() => []),
+      drop: async () => undefined,
       signal: controller.signal,
       isPauseAsked: async () => state.isPaused,
       progress: async (current: number) => void told.push(current),

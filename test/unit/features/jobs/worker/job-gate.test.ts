@@ -4,6 +4,7 @@ import type { StoredJob } from '../../../../../src/features/jobs/store/store.ts'
 import { NEW_JOB } from '../../../../../src/features/jobs/store/known-job.ts';
 import type { JobStart, StartResult } from '../../../../../src/features/jobs/store/transitions.ts';
 import { JobGate, type JobGatePorts } from '../../../../../src/features/jobs/worker/job-gate.ts';
+import { JobRuns } from '../../../../../src/features/jobs/worker/job-runs.ts';
 import { keepingLogger } from '../../../../support/quiet-logger.ts';
 import { makeRequest } from '../../../worker/requests.ts';
 
@@ -16,7 +17,7 @@ function gateOn(
   { transitions, ...store }: Record<string, object>,
   instance = (): string => 'i',
   lines: string[] = [],
-): JobGate {
+): JobGate & { readonly runs: JobRuns } {
   const empty = {
     redis: { isReady: true },
     setRecord: async () => undefined,
@@ -38,7 +39,8 @@ function gateOn(
     logger: keepingLogger(lines),
     signal,
   };
-  return new JobGate(ports as unknown as JobGatePorts);
+  const runs = new JobRuns(ports as unknown as JobGatePorts);
+  return Object.assign(new JobGate(ports as unknown as JobGatePorts, runs), { runs });
 }
 
 test('a worker that rejoins writes its new instance id to its acknowledged jobs, but not to acksLate jobs', async () => {
@@ -57,7 +59,7 @@ test('a worker that rejoins writes its new instance id to its acknowledged jobs,
   }
   told.length = 0;
   instance = 'new';
-  await gate.rejoined();
+  await gate.runs.rejoined();
   expect(told).toEqual([['early', 'new']]);
 });
 
@@ -97,6 +99,6 @@ test("a job's start is not sent while Redis is disconnected, but after a read ha
 test('a start that cannot be withdrawn in Redis is logged, and does not stop the worker', async () => {
   const lines: string[] = [];
   const clearWorker = (): Promise<never> => Promise.reject(new RedisReplyError('NOPERM', 'NOPERM ...'));
-  await gateOn({ clearWorker }, undefined, lines).withdraw(makeRequest({ message: { id: 'j1' } }).request);
+  await gateOn({ clearWorker }, undefined, lines).runs.withdraw(makeRequest({ message: { id: 'j1' } }).request);
   expect(lines).toEqual(['ERROR Job j1: its state could not be recorded']);
 });

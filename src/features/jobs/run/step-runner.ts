@@ -1,0 +1,255 @@
+/** Runs one start of a step: replays what an earlier run has stored for it, or else does its work and records that. */
+import { IllegalStateError, TimeoutError } from '../../../errors.ts';
+import { isInterruption } from '../../../protocol/origin.ts';
+import { warnIfEmptied, warnOnce } from '../../../protocol/values/emptied.ts';
+import type { TaskContext } from '../../../tasks/context/context.ts';
+import {
+  describeReason,
+  isIgnore,
+  isPause,
+  isReject,
+  isRetry,
+  isSuspension,
+} from '../../../tasks/outcome/predicates.ts';
+import { setInterval } from '../../../util/async/timers.ts';
+import { cutText } from '../../../util/values/cut-text.ts';
+import type { OpenWaitNote, StepRecord } from '../store/journal-fields.ts';
+import type { Activity } from './activity.ts';
+import type { Block } from './block.ts';
+import { ChildCalls } from './child-calls.ts';
+import type { Journal } from './journal.ts';
+import type { OpenWaits } from './open-waits.ts';
+import { ReplayOrder } from './replay-order.ts';
+import type { Forgets } from './run-ending.ts';
+import { StepFailures } from './step-failures.ts';
+import { decodeResult, encodeResult } from './step-result.ts';
+import { isSignature, type Work } from './step-work.ts';
+
+const MAX_ERROR_CHARACTERS = 1000;
+/** How often a run that has other work looks for an awaited value. */
+const VALUE_POLL_MS = 500;
+
+export interface StepRunnerPorts {
+  readonly task: TaskContext;
+  readonly journal: Journal;
+  readonly pausePoint: () => Promise<void>;
+  /** Called before a step returns its stored result. */
+  readonly onReplay: (name: string) => Promise<void>;
+}
+
+export interface StepStart {
+  readonly name: string;
+  readonly work: Work;
+  readonly parent: Block;
+  readonly activity: Activity;
+  /** The interruption that keeps the step from running. It is read before any await, so that steps that start together all run. */
+  readonly interruption: unknown;
+}
+
+export class StepRunner {
+  readonly #ports: StepRunnerPorts;
+  readonly #waits: OpenWaits;
+  readonly #children: ChildCalls;
+  readonly #failures: StepFailures;
+  readonly #replays = new ReplayOrder();
+
+  constructor(ports: StepRunnerPorts, waits: OpenWaits) {
+    this.#ports = ports;
+    this.#waits = waits;
+    this.#children = new ChildCalls(ports.task, ports.journal, waits);
+    this.#failures = new StepFailures(ports.task, ports.journal);
+  }
+
+  /** Returns the step's encoded result. */
+  async resultOf(start: StepStart): Promise<string> {
+    const { task, journal, onReplay } = this.#ports;
+    const { name, work, parent, interruption } = start;
+    if (work.kind === 'call' && work.signature !== undefined) await this.#children.check(name, work.signature);
+    await journal.load();
+    const refusal = this.#refusal(start);
+    if (refusal !== undefined) throw interrupting(parent, refusal);
+    const failure = work.kind === 'call' ? this.#children.replay(work) : this.#failures.replay(name);
+    const stored = journal.results.get(name);
+    if (failure !== undefined || stored !== undefined) {
+      await this.#replays.turn(failure === undefined ? journal.stepOf(name)?.order : failure.order);
+      this.#failures.noteStart();
+      if (failure === undefined) return onReplay(name).then(() => stored as string);
+      parent.noteFailedStep(name);
+      throw failure.error;
+    }
+    if (interruption !== undefined) return rethrow(interruption);
+    task.throwIfAborted();
+    // The call may be running, so the function must not do its work again.
+    const isCall = work.kind === 'step' && this.#children.isOpen(name);
+    const call = { kind: 'call', name, signature: undefined, untilMs: null, throwsSnooze: false } as const;
+    return this.#run(isCall ? { ...start, work: call } : start);
+  }
+
+  /** Makes the next run start failed steps anew. */
+  async forget(which: Forgets): Promise<void> {
+    if (which === 'unhandled') await this.#failures.forgetUnhandled();
+    else if (which !== 'nothing')
+      await Promise.all([this.#failures.forget(), which === 'all' && this.#children.forget()]);
+  }
+
+  /** Returns an error if the stored data under this name belongs to another step. */
+  #refusal({ name, work, parent }: StepStart): Error | undefined {
+    const { journal } = this.#ports;
+    const item = parent.nearest('item')?.path;
+    const isOwn = (journal.notes('owner').get(name) ?? parent.path) === parent.path;
+    if (!isOwn || (journal.notes('item').get(name) ?? item) !== item) return duplicateError(name);
+    return work.kind === 'call' ? this.#children.mismatch(work) : undefined;
+  }
+
+  async #run(start: StepStart): Promise<string> {
+    const { task, journal } = this.#ports;
+    const { name, work, parent, activity } = start;
+    const { step, untilMs } = await this.#begin(start);
+    const block = parent.open('step', JSON.stringify(name), activity);
+    const record = (change: Partial<StepRecord>): StepRecord => ({ ...step, ...journal.stepOf(name), ...change });
+    const ended = (state: StepRecord['state'], error: string | null = null): StepRecord => {
+      const duration = Math.max(0, Date.now() - Date.parse(step.startedAt)) / 1000;
+      return record({ state, error, duration, order: journal.nextOrder() });
+    };
+    // These writes are made in one tick, and so atomically.
+    const finish = (last: StepRecord, result?: string): Promise<unknown>[] => [
+      journal.saveStep(last, result, result === undefined ? [] : block.loopPaths),
+      ...(work.kind === 'step' ? this.#forgetInside(block) : [journal.saveNote('wait', name, undefined)]),
+    ];
+    const suspend = (): unknown => work.kind === 'step' && journal.saveStep(record({ isSuspended: true }));
+    activity.onAbandon = (reason) => {
+      if (reason === 'returned') return Promise.all(finish(ended('interrupted')));
+      return reason === 'suspended' ? suspend() : work.kind === 'step' && journal.saveStep(ended('interrupted'));
+    };
+    try {
+      const result = await block.run(async () => {
+        const value = await this.#do(start, untilMs);
+        return warnIfEmptied(task, `the result of step "${name}"`, () => encodeResult(name, value));
+      });
+      await Promise.all(finish(ended('completed'), result));
+      if (parent.nearest('step') !== undefined) journal.remember(name, result);
+      return result;
+    } catch (error) {
+      const last = ended(...endOf(error));
+      const isFailure = block.interruption === undefined && !isIgnore(error) && !isReject(error);
+      const writes: unknown[] = [];
+      if (isSuspension(block.interruption)) writes.push(suspend());
+      // A wait stays open when its run is interrupted, and so does a call whose outcome could not be read.
+      else if (work.kind === 'call' ? !this.#children.isOpen(name) && isFailure : isFailure) {
+        parent.noteFailedStep(name);
+        writes.push(...finish(last));
+        // The step around it has thrown, and is replayed as a whole.
+        if (work.kind !== 'call' && !parent.isAbandoned) writes.push(this.#failures.save(name, error, last.order ?? 0));
+      } else if (work.kind === 'step') writes.push(journal.saveStep(last));
+      // The step's own error matters more than a failure to record it.
+      await Promise.allSettled(writes);
+      throw error;
+    }
+  }
+
+  /** Records the start of a step, unless it has waited since an earlier run. */
+  async #begin({
+    name,
+    work,
+    parent,
+  }: StepStart): Promise<{ step: StepRecord & { startedAt: string }; untilMs: number | null }> {
+    const { journal, pausePoint } = this.#ports;
+    const earlier = journal.stepOf(name);
+    const stored = journal.notes('wait').get(name);
+    const open = stored?.kind === work.kind ? stored : undefined;
+    const wait: OpenWaitNote | undefined =
+      work.kind === 'step' ? undefined : (open ?? { kind: work.kind, sinceMs: Date.now(), untilMs: work.untilMs });
+    const continues = open !== undefined || earlier?.isSuspended === true || this.#children.isOpen(name);
+    const [around, item] = [parent.nearest('step'), parent.nearest('item')?.path];
+    const step = {
+      name,
+      state: 'running',
+      attempts: Math.max(1, (earlier?.attempts ?? 0) + (continues ? 0 : 1)),
+      duration: null,
+      error: null,
+      startedAt: (continues ? earlier?.startedAt : undefined) ?? new Date(wait?.sinceMs ?? Date.now()).toISOString(),
+      ...(continues && earlier?.taskId !== undefined && { taskId: earlier.taskId }),
+      ...(wait !== undefined && { kind: wait.kind }),
+      ...(wait?.untilMs != null && { until: new Date(wait.untilMs).toISOString() }),
+      ...(around !== undefined && { parent: around.activity.name }),
+    } as const;
+    if (open === undefined)
+      await journal.startStep(step, { ...(wait && { wait }), ...(item !== undefined && { item }) }, pausePoint);
+    this.#failures.noteStart();
+    return { step, untilMs: wait?.untilMs ?? null };
+  }
+
+  async #do({ name, work, activity }: StepStart, untilMs: number | null): Promise<unknown> {
+    const { task } = this.#ports;
+    switch (work.kind) {
+      case 'call':
+        return this.#children.run(work, untilMs, activity);
+      case 'value':
+        return this.#receive(name, untilMs, activity);
+      case 'sleep':
+        if (!task.isCapturing && Date.now() < (untilMs ?? 0))
+          await this.#waits.wait(activity, { name, kind: 'sleep', untilMs });
+        return undefined;
+      case 'step': {
+        const value = await work.run();
+        if (isSignature(value))
+          warnOnce(
+            task,
+            'a step has returned a signature, which is not sent. To run it, write task.call(name, signature)',
+          );
+        return value;
+      }
+    }
+  }
+
+  async #receive(name: string, untilMs: number | null, activity: Activity): Promise<unknown> {
+    const { journal } = this.#ports;
+    const watch = (onEnd: () => void): (() => void) => {
+      let isWatched = true;
+      const look = (text: string | undefined): void => {
+        if (isWatched && text !== undefined) onEnd();
+      };
+      const timer = setInterval(() => void journal.readValue(name).then(look, () => undefined), VALUE_POLL_MS);
+      return () => {
+        isWatched = false;
+        clearInterval(timer);
+      };
+    };
+    for (;;) {
+      const isOver = Date.now() >= (untilMs ?? Infinity);
+      const text = await journal.readValue(name);
+      if (text !== undefined) return decodeResult(text);
+      if (isOver) throw new TimeoutError(`step "${name}" has timed out while it waited for a value`);
+      await this.#waits.wait(activity, { name, kind: 'value', untilMs, watch });
+    }
+  }
+
+  /** A step that has ended is replayed as a whole. If it starts again, the steps that failed inside it run again too. */
+  #forgetInside({ failedSteps }: Block): Promise<void>[] {
+    return failedSteps.length === 0 ? [] : [this.#failures.forget(failedSteps), this.#children.forget(failedSteps)];
+  }
+}
+
+export function duplicateError(name: string): IllegalStateError {
+  return new IllegalStateError(
+    `step "${name}" is used twice in one run. In a loop, add the item's id to the name. To try several steps again, put them into one step`,
+  );
+}
+
+/** Makes a mistake in the handler an interruption, since a handler that tolerates failed steps would skip this one and succeed. */
+export function interrupting(block: Block, error: Error): Error {
+  block.interrupt(error);
+  return error;
+}
+
+/** Yields to the event loop first, so that a loop that catches everything cannot block the worker. */
+export async function rethrow(interruption: unknown): Promise<never> {
+  await new Promise(setImmediate);
+  throw interruption;
+}
+
+function endOf(error: unknown): [state: StepRecord['state'], error?: string] {
+  if (isPause(error)) return ['paused'];
+  if (isRetry(error) && isInterruption(error.plan)) return ['interrupted'];
+  return ['failed', cutText(describeReason(isRetry(error) ? (error.exc ?? error) : error), MAX_ERROR_CHARACTERS)];
+}

@@ -1,0 +1,132 @@
+/**
+ * Wakes a suspended task when one of its calls has ended. The worker that has parked the message watches the calls, which
+ * is fast, but lasts only as long as that process. So the workers of a queue also take turns to sweep it: they read the
+ * states of all awaited tasks, hundreds at a time.
+ */
+import { SuspendedMessages } from '../../../broker/places/suspended.ts';
+import { READY_STATES } from '../../../protocol/states.ts';
+import { periodic } from '../../../util/async/periodic.ts';
+import { setTimeout } from '../../../util/async/timers.ts';
+import type { Parts } from '../../../worker/parts.ts';
+
+type Ports = Pick<Parts, 'backend' | 'broker' | 'channel' | 'logger' | 'signal'>;
+
+const SWEEP_SECONDS = 20;
+/** How often a worker looks whether a sweep is due. */
+const SWEEP_CHECK_SECONDS = 5;
+/** Further calls are left to the sweep. Redis publishes results, while other backends are polled. */
+const MAX_WATCHED_IDS = { published: 50_000, polled: 5000 };
+/** A wake-up is delayed for each call that is still open, which bounds the replays of a fan-out. */
+const DELAY_MS = { perCall: 10, max: 10_000 };
+
+interface Watch {
+  readonly queue: string;
+  readonly size: number;
+  /** When the message is due anyway. Another worker may have taken it long before. */
+  readonly dueMs: number;
+  readonly stop: () => void;
+}
+
+export class CallWatcher {
+  readonly #ports: Ports;
+  /** By the field of the parked message. */
+  readonly #watches = new Map<string, Watch>();
+  #watchedIds = 0;
+
+  constructor(ports: Ports) {
+    this.#ports = ports;
+  }
+
+  start(): void {
+    const { backend, logger, signal } = this.#ports;
+    if (!backend.isEnabled) return;
+    void periodic(
+      SWEEP_CHECK_SECONDS,
+      signal,
+      () => this.#sweepIfDue(),
+      (error) => logger.debug('The calls of suspended tasks could not be checked', { error }),
+    );
+  }
+
+  watch(
+    { queue, field }: { readonly queue: string; readonly field: string },
+    ids: readonly string[],
+    dueMs: number,
+  ): void {
+    const { backend } = this.#ports;
+    const max = backend.redis === null ? MAX_WATCHED_IDS.polled : MAX_WATCHED_IDS.published;
+    this.forget(field);
+    if (ids.length === 0 || this.#watchedIds + ids.length > max) return;
+    let [open, wakeAtMs] = [ids.length, Infinity];
+    let timer: NodeJS.Timeout | undefined;
+    const unwatch = backend.watch(ids, () => {
+      open -= 1;
+      wakeAtMs = Math.min(wakeAtMs, Date.now() + Math.min(open * DELAY_MS.perCall, DELAY_MS.max));
+      clearTimeout(timer);
+      timer = setTimeout(() => void this.wake(queue, [field]), wakeAtMs - Date.now());
+    });
+    const stop = (): void => {
+      unwatch();
+      clearTimeout(timer);
+    };
+    this.#watches.set(field, { queue, size: ids.length, dueMs, stop });
+    this.#watchedIds += ids.length;
+  }
+
+  forget(field: string): void {
+    const watch = this.#watches.get(field);
+    if (watch === undefined) return;
+    watch.stop();
+    this.#watches.delete(field);
+    this.#watchedIds -= watch.size;
+  }
+
+  /** Never rejects. The sweep, or the time at which each message is due, makes up for an error. */
+  async wake(queue: string, fields: readonly string[]): Promise<void> {
+    const { channel, logger } = this.#ports;
+    for (const field of fields) this.forget(field);
+    await this.#messages.wake(queue, fields).catch((error: unknown) => {
+      logger.warn(`Suspended tasks of queue "${queue}" could not be woken, and go on later`, { error });
+    });
+    channel.wakeAt(0);
+  }
+
+  /** Wakes what this worker watches, so that a peer takes the watches over. */
+  async close(): Promise<void> {
+    const watches = [...this.#watches];
+    for (const queue of new Set(watches.map(([, watch]) => watch.queue)))
+      await this.wake(
+        queue,
+        watches.flatMap(([field, watch]) => (watch.queue === queue ? field : [])),
+      );
+  }
+
+  get #messages(): SuspendedMessages {
+    return new SuspendedMessages(this.#ports.channel.redis, this.#ports.broker.keys);
+  }
+
+  async #sweepIfDue(): Promise<void> {
+    const { broker, channel } = this.#ports;
+    for (const [field, { dueMs }] of this.#watches) if (dueMs < Date.now()) this.forget(field);
+    // This spares an idle worker the commands.
+    if (!channel.hasParked) return;
+    for (const queue of channel.queues) {
+      const turn = await channel.redis.command('SET', broker.keys.awaitedSweep(queue), '1', 'EX', SWEEP_SECONDS, 'NX');
+      if (turn !== null) await this.#sweep(queue);
+    }
+  }
+
+  async #sweep(queue: string): Promise<void> {
+    const { backend, signal } = this.#ports;
+    for await (const page of this.#messages.awaiting(queue)) {
+      if (signal.aborted) return;
+      const ids = page.flatMap((message) => message.ids);
+      const metas = await backend.fetchMany(ids);
+      const ended = new Set(
+        ids.filter((_, i) => metas[i] instanceof Error || READY_STATES.has(metas[i]?.status ?? '')),
+      );
+      const fields = page.flatMap((message) => (message.ids.some((id) => ended.has(id)) ? message.field : []));
+      if (fields.length > 0) await this.wake(queue, fields);
+    }
+  }
+}

@@ -1,0 +1,341 @@
+/**
+ * Records the runs of jobs in this worker: their start, and whether each ends with a wait, a pause or a final status.
+ * job-gate.ts decides whether a job starts.
+ *
+ * If the process dies between two steps, the message is redelivered, and the job's state in Redis determines how to
+ * continue.
+ */
+import { TaskRevokedError, WorkerShutdownError } from '../../../errors.ts';
+import { toWireException } from '../../../protocol/exceptions.ts';
+import type { ResultRecord, TaskMeta } from '../../../protocol/result-meta.ts';
+import { CANCELLED, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from '../store/ending.ts';
+import { currentJob, type CurrentJob } from '../store/current-job.ts';
+import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
+import { recordOf, type MessageRecord } from '../store/record.ts';
+import { nowIso, type Shelving, type StoredJob } from '../store/store.ts';
+import { PAUSED, readStatus } from '../store/status.ts';
+import type { Delivery } from '../../../broker/holding/delivery.ts';
+import { CALL_HEADER } from '../../../protocol/origin.ts';
+import { REVOKED } from '../../../protocol/states.ts';
+import { isOutage } from '../../../redis/base/classify-error.ts';
+import { predecessors, handedOn } from '../../continuation/worker/continuation.ts';
+import { completeWithOutcome } from './job-already-done.ts';
+import { closeIfFailed, closeStartedJob, type JobClosingPorts, type StartedJob } from './job-closing.ts';
+import type { WaitingRecord } from '../store/job-waiting.ts';
+import { keepLastProgress } from '../store/last-progress.ts';
+import type { KnownJob } from '../store/known-job.ts';
+import type { Runner } from '../store/transition-scripts.ts';
+import type { JobStart, StartResult, StatusUpdate } from '../store/transitions.ts';
+import { jobStopMessage } from './job-log-messages.ts';
+import { decideRevoked } from './job-revoked.ts';
+import { dueTimeOf } from './kept-progress.ts';
+import type { DiscardReason } from '../../../worker/request/end.ts';
+import type { Request } from '../../../worker/request/request.ts';
+import { untilWritten } from './until-written.ts';
+
+export interface JobRunsPorts extends JobClosingPorts {
+  /** Returns the hash of a request's call. Its handler must not have started. */
+  readonly callOf: (request: Request) => string;
+  /** Leaves a message in Redis, owned by no worker, until the given time in Unix seconds. */
+  readonly park: (delivery: Delivery, etaSeconds: number) => Promise<unknown>;
+  /** The setting `result_expires`, or 0. */
+  readonly resultSeconds: number;
+  readonly nodename: string;
+  /** Returns the ID under which this worker process is currently registered in Redis. */
+  readonly instance: () => string;
+  /** Called before the first job that is acknowledged early starts. */
+  readonly onFirstEarlyAck?: () => void;
+  /** Fetches the postponed message of a revoked job at the given time (Unix milliseconds), even if no slot is free. */
+  readonly recall: (id: string, atMs: number) => void;
+}
+
+const MAX_DATE_MS = 8.64e15;
+
+interface RunningJob extends StartedJob {
+  readonly acksLate: boolean;
+}
+
+export class JobRuns {
+  readonly #ports: JobRunsPorts;
+  /**
+   * The jobs running in this worker. Keyed by delivery instead of ID, because a retry with the same ID can start while
+   * the previous attempt is still being finished.
+   */
+  readonly #running = new Map<Delivery, RunningJob>();
+
+  #hasAckedEarly = false;
+
+  constructor(ports: JobRunsPorts) {
+    this.#ports = ports;
+  }
+
+  /** Returns true from the moment at which Redis has confirmed the job's start. */
+  isRunning(delivery: Delivery): boolean {
+    return this.#running.get(delivery)?.startedAt != null;
+  }
+
+  /**
+   * Saves a paused job's message and stores the PAUSED state. If the job was cancelled meanwhile, it is finalized
+   * instead. The result indicates what happened.
+   */
+  async shelve(request: Request, progress: unknown): Promise<Shelving> {
+    const { store, backend, signal } = this.#ports;
+    const { id, headers, body, deliveryInfo } = request;
+    // The handler may have changed the arguments, so the message names its call.
+    const call = this.#running.get(request.delivery)?.call ?? this.#ports.callOf(request);
+    this.#running.delete(request.delivery);
+    const checkpoint = checkpointFromKwargs(request.kwargs) ?? null;
+    const message = recordOf({ ...headers, custom: { ...headers.custom, [CALL_HEADER]: call } }, body, deliveryInfo);
+    await keepLastProgress(this.#ports, id);
+    const shelving = await untilWritten(() => store.shelve(id, message, checkpoint), signal);
+    if (shelving === 'cancelled') await this.cancel(id, message);
+    if (shelving !== 'shelved') return shelving;
+    handedOn.add(request);
+    await backend.store(
+      {
+        taskId: id,
+        state: PAUSED,
+        result: progress,
+        groupId: headers.group,
+        parentId: headers.parentId,
+        traceback: null,
+      },
+      // Store the state without a TTL, because a job can stay paused for longer than results are normally kept.
+      { expiresSeconds: 0 },
+    );
+    const update: StatusUpdate = {
+      status: 'paused',
+      change: (meta) => ({ paused_at: meta.paused_at ?? nowIso() }),
+      isPersistent: true,
+    };
+    await untilWritten(() => store.transitions.setStatus(id, message, update), signal);
+    return 'shelved';
+  }
+
+  /** Stores a run's state before it updates the job, so that a client that sees the job finished can read its result. */
+  async store(request: Request, record: ResultRecord, write: (() => Promise<void>) | null): Promise<void> {
+    const { id, delivery } = request;
+    if (write !== null && record.state === 'SUCCESS') await this.#succeeding(id);
+    const running = record.state === 'SUCCESS' ? undefined : this.#running.get(delivery);
+    if (running !== undefined) await keepLastProgress(this.#ports, id, running.continues);
+    await write?.();
+    await this.#ended(request, record);
+  }
+
+  /**
+   * Called before a run's SUCCESS is stored. If this process dies before the job has ended, the worker that receives
+   * the message again ends it. Never rejects, because storing the result matters more.
+   */
+  async #succeeding(id: string): Promise<void> {
+    const { store, logger } = this.#ports;
+    await store.setRecord(id, { isSucceeding: '1' }).catch((error: unknown) => {
+      logger.debug(`Job ${id}: the end of its run could not be recorded`, { error });
+    });
+  }
+
+  /**
+   * Called after a run's outcome is stored. Records the final status under the job's ID and the IDs of all jobs that it
+   * resumed.
+   */
+  async #ended(request: Request, record: ResultRecord): Promise<void> {
+    const { delivery, end, type } = request;
+    const running = this.#running.get(delivery);
+    if (running === undefined) return;
+    const status = STATUS_OF_STATE.get(record.state);
+    if (status === undefined) {
+      // The state is RETRY. Keep the job in `#running`, because this method is called again with a failure if the retry
+      // cannot be sent.
+      const dueMs =
+        end?.kind === 'retry' ? dueTimeOf(end.plan) : Date.now() + type.definition.options.defaultRetryDelay * 1000;
+      await this.recordWaiting(
+        request,
+        { steps: [], until: new Date(Math.min(dueMs, MAX_DATE_MS)).toISOString() },
+        dueMs,
+      );
+      return;
+    }
+    this.#running.delete(delivery);
+    await closeStartedJob(running, status, record, this.#ports);
+  }
+
+  /** Call this before a job is suspended, because its state may expire before it wakes. Never rejects. */
+  keepProgress({ id }: Request): Promise<void> {
+    return keepLastProgress(this.#ports, id);
+  }
+
+  /** Records what a job waits for, and makes its keys outlast the time at which its message is due. Never rejects. */
+  async recordWaiting({ id, startedAt }: Request, waiting: WaitingRecord, dueMs: number): Promise<void> {
+    const { store, backend, instance, resultSeconds, logger, signal } = this.#ports;
+    const state = { key: backend.metas.key(id), seconds: resultSeconds };
+    const write = (): Promise<void> =>
+      store.setWaiting(id, {
+        text: JSON.stringify(waiting),
+        instance: startedAt === null ? '' : instance(),
+        dueMs,
+        state,
+      });
+    try {
+      await untilWritten(write, signal);
+    } catch (error) {
+      logger.warn(`Job ${id} may expire before its next attempt, and does not show what it waits for`, { error });
+      // A record that still names this worker would make the job look lost when the worker stops.
+      await store.clearWorker(id).catch((cause: unknown) => this.#report(id, cause));
+    }
+  }
+
+  /** Completes a duplicate job with the outcome of the job that had the same unique key. */
+  completeWithOutcome(request: Request, outcome: TaskMeta): Promise<void> {
+    return completeWithOutcome(request, { kind: 'ended', outcome, continues: [] }, this.#ports);
+  }
+
+  /**
+   * Called when this worker was considered dead and has registered under a new ID. Writes that ID to its running jobs,
+   * so that they are not considered lost. Late-ack jobs are skipped, because their messages were requeued for other
+   * workers.
+   */
+  async rejoined(): Promise<void> {
+    const { store, instance } = this.#ports;
+    const own = [...this.#running.values()].filter(({ acksLate }) => !acksLate);
+    await Promise.all(own.map(({ id }) => store.setRecord(id, { instance: instance() })));
+  }
+
+  /** Returns the job that now carries on the work of job `id`, or null if none does. */
+  current(id: string): Promise<CurrentJob | null> {
+    return currentJob(this.#ports.store, id);
+  }
+
+  /** Stops tracking a run in memory, without changing Redis. */
+  forget(delivery: Delivery): void {
+    this.#running.delete(delivery);
+  }
+
+  /** Undoes the running record of a job that was about to start but will not. */
+  async withdraw({ id, delivery }: Request): Promise<void> {
+    this.#running.delete(delivery);
+    await this.#ports.store.clearWorker(id).catch((error: unknown) => this.#report(id, error));
+  }
+
+  /**
+   * Handles a job that is revoked, expired or a duplicate before it starts. Returns false if the job must not be
+   * discarded now, for example because the revoke is or may be part of a pause. Its message has then already been
+   * acknowledged or postponed.
+   */
+  async mayDiscard(request: Request, reason: DiscardReason): Promise<boolean> {
+    const { store, backend, logger, park, recall } = this.#ports;
+    const { id, headers, body, deliveryInfo, delivery } = request;
+    const message = recordOf(headers, body, deliveryInfo);
+    try {
+      const decision = await decideRevoked(store, request, message, reason);
+      if (decision.kind === 'undecided') {
+        await park(delivery, decision.untilMs / 1000);
+        recall(id, decision.untilMs);
+        return false;
+      }
+      if (decision.kind === 'paused' || decision.kind === 'copy') {
+        const shelving = await this.shelve(request, null);
+        if (shelving === 'runs on') return await this.mayDiscard(request, reason);
+        if (shelving === 'copy') await closeIfFailed(request, this.#ports);
+        logger.info(jobStopMessage(shelving, request), request.logFields);
+        await delivery.ack();
+        return false;
+      }
+      if (decision.kind === 'revoked') {
+        // Store REVOKED even if the task ignores results. Otherwise the job would appear to be pending forever.
+        await backend.store({ taskId: id, state: REVOKED, result: CANCELLED.exception, traceback: null, children: [] });
+      } else {
+        await store.storeMessage(id, message);
+        await this.cancel(id, message, reason);
+      }
+    } catch (error) {
+      this.#report(id, error);
+    }
+    return !delivery.isSettled;
+  }
+
+  /**
+   * Cancels the paused jobs among these revoked IDs. Their messages are stored outside any queue or worker, so nothing
+   * else would finalize them. Never rejects.
+   */
+  async cancelShelved(ids: readonly string[]): Promise<void> {
+    const { store, logger } = this.#ports;
+    try {
+      for (const { id, record, meta } of await store.read(ids)) {
+        if (record?.shelvedAt == null || record.resumedAs !== null || meta?.paused === true) continue;
+        await this.cancel(id, await store.messageIfValid(id));
+      }
+    } catch (error) {
+      logger.error('Paused jobs that were revoked could not be cancelled', { error });
+    }
+  }
+
+  /** Marks a job that is not running as cancelled, and fails the chain or chord in its message. */
+  async cancel(id: string, message: MessageRecord | null, reason: DiscardReason = 'revoked'): Promise<void> {
+    const { store, backend, followUps, signal } = this.#ports;
+    const follow: IdleJobPorts['follow'] = (...of) => followUps.followCancelled(...of);
+    const exception = toWireException(new TaskRevokedError(reason));
+    await untilWritten(
+      () => finishIdleJob({ store, backend, follow }, id, message, { state: REVOKED, exception }),
+      signal,
+    );
+  }
+
+  /** Records the job as running, unless it is paused, cancelled or resumed under another ID. */
+  async start(request: Request, known: KnownJob): Promise<StartResult> {
+    const { id, delivery, acksLate } = request;
+    if (!acksLate && !this.#hasAckedEarly) this.#ports.onFirstEarlyAck?.();
+    this.#hasAckedEarly ||= !acksLate;
+    // Tracked before the reply, so that `rejoined` finds the job.
+    const [continues, call] = [predecessors.get(request) ?? [], this.#ports.callOf(request)];
+    this.#running.set(delivery, { id, continues, startedAt: null, acksLate, call, known });
+    const start = await this.#recordStart(request, known);
+    if (start.result !== 'started') this.#running.delete(delivery);
+    else if (this.#running.has(delivery)) {
+      this.#running.set(delivery, {
+        id,
+        continues,
+        startedAt: start.known.startedAt,
+        acksLate,
+        call,
+        known: start.known,
+      });
+    }
+    return start.result;
+  }
+
+  async #recordStart(request: Request, known: KnownJob): Promise<Omit<JobStart, 'problems'>> {
+    const { store, nodename, instance, logger, signal } = this.#ports;
+    const { id, name, headers, body, deliveryInfo, acksLate } = request;
+    const runnerOf = (): Runner => {
+      if (signal.aborted) throw new WorkerShutdownError();
+      return { instance: instance(), worker: nodename, acksLate };
+    };
+    const warn = ({ problems }: Pick<JobStart, 'problems'>): void => {
+      for (const { message } of problems) logger.warn(`Job ${name}[${id}]: ${message}`);
+    };
+    try {
+      const start = await store.transitions.start(id, known, recordOf(headers, body, deliveryInfo), runnerOf);
+      warn(start);
+      return start;
+    } catch (error) {
+      if (isOutage(error) || signal.aborted) throw error;
+      // Redis is reachable but refused a write, for example because another program has overwritten one of the job's
+      // Redis keys. If the job may start, it does, because running it matters more than recording its state.
+      const { stored, known: current } = await store.transitions.read(id);
+      const result = startResultOf(stored);
+      warn(stored);
+      if (result === 'started') logger.error(`Job ${id} is running, but its state could not be recorded`, { error });
+      return { result, known: { ...current, startedAt: current.startedAt ?? nowIso() } };
+    }
+  }
+
+  #report(id: string, error: unknown): void {
+    this.#ports.logger.error(`Job ${id}: its state could not be recorded`, { error });
+  }
+}
+
+/** Decides as job-start.lua does, for a job whose start cannot be recorded. */
+function startResultOf({ isFlagged, meta, record }: StoredJob): StartResult {
+  if (isFlagged || meta?.paused === true || record?.shelvedAt != null) return 'paused';
+  if (record?.resumedAs != null) return 'copy';
+  return readStatus(meta?.status) === 'cancelled' ? 'cancelled' : 'started';
+}

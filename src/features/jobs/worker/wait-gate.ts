@@ -1,0 +1,157 @@
+/**
+ * Parks the message of a suspended task, and lets it pass only when one of its waits has ended. Whatever can end a wait
+ * wakes the message, and a needless wake-up costs one check:
+ *
+ *   a call ends          call-watcher.ts: the worker that parked the message watches, and any worker sweeps
+ *   a value is sent      its sender (../store/job-values.ts)
+ *   a time comes         the message is due then
+ *   the job is paused    the job manager. The message passes, so that the job is shelved
+ *   the handler goes on  its run (../run/late-handler.ts)
+ *
+ * A wake-up finds only a parked message, so the gate checks once more after it has parked one.
+ */
+import { BackendError } from '../../../errors.ts';
+import { READY_STATES } from '../../../protocol/states.ts';
+import { suspendMessage, waitsOf, type Waits } from '../../../protocol/waits.ts';
+import { isOutage } from '../../../redis/base/classify-error.ts';
+import type { Parts } from '../../../worker/parts.ts';
+import type { GateResult } from '../../../worker/request/gate-result.ts';
+import type { Request } from '../../../worker/request/request.ts';
+import { Progress } from '../store/call-progress.ts';
+import { inheritedCall } from '../store/call.ts';
+import { IDLE_FIELD, VALUE_PREFIX } from '../store/journal-fields.ts';
+import { jobKeys } from '../store/keys.ts';
+import { CallWatcher } from './call-watcher.ts';
+import { suspensionMessage } from './job-log-messages.ts';
+import type { JobRuns } from './job-runs.ts';
+import { LostCalls } from './lost-calls.ts';
+
+export type WaitGatePorts = Pick<
+  Parts,
+  'backend' | 'background' | 'broker' | 'channel' | 'config' | 'logger' | 'park' | 'signal' | 'taskEvents'
+>;
+
+/** A message that awaits a call or a value is checked this often even if nothing wakes it. That also renews its keys. */
+const MAX_PARKED_MS = 3_600_000;
+const OUTAGE_PAUSE_MS = 2000;
+
+export class WaitGate {
+  readonly #ports: WaitGatePorts;
+  readonly #jobOf: (request: Request) => JobRuns | undefined;
+  readonly #watcher: CallWatcher;
+  readonly #lostCalls: LostCalls;
+
+  /** @param jobOf - returns undefined for a task that is not a job */
+  constructor(ports: WaitGatePorts, jobOf: (request: Request) => JobRuns | undefined) {
+    this.#ports = ports;
+    this.#jobOf = jobOf;
+    this.#watcher = new CallWatcher(ports);
+    this.#lostCalls = new LostCalls(ports);
+  }
+
+  start(): void {
+    this.#watcher.start();
+  }
+
+  close(): Promise<void> {
+    return this.#watcher.close();
+  }
+
+  /** Ends a run that has only waits left. Resolves to false if its message cannot be parked, and must be snoozed instead. */
+  async suspend(request: Request, waits: Waits): Promise<boolean> {
+    const { channel, logger, taskEvents } = this.#ports;
+    if (channel.isBroadcast(request.delivery)) return false;
+    const wasHeld = !request.isAcknowledged;
+    await this.#jobOf(request)?.keepProgress(request);
+    // An acknowledged message that was routed to several queues may find its field in use.
+    if (!(await this.#park(request, waits))) return wasHeld;
+    taskEvents.suspended(request);
+    logger.info(suspensionMessage(request, waits), request.logFields);
+    return true;
+  }
+
+  check(request: Request): GateResult {
+    const waits = waitsOf(request.envelope);
+    return waits === null || this.#check(request, waits);
+  }
+
+  async #check(request: Request, waits: Waits): Promise<boolean> {
+    const { delivery } = request;
+    const { park } = this.#ports;
+    this.#watcher.forget(delivery.field);
+    let next: Waits | null;
+    try {
+      next = await this.#remainingWaits(request, waits);
+    } catch (error) {
+      // The run meets any other error again, and reports it.
+      if (!isOutage(error instanceof BackendError ? error.cause : error)) return true;
+      await park(delivery, (Date.now() + OUTAGE_PAUSE_MS) / 1000);
+      return false;
+    }
+    if (next === null && !request.hasFutureEta) return true;
+    // The message has come from its list. A later gate would keep it until its ETA.
+    if (next === null) await park(delivery, 0);
+    else if (await delivery.whenHeld()) await this.#park(request, next);
+    else this.#ports.channel.forget(delivery);
+    return false;
+  }
+
+  /** Returns null if the task must run. */
+  async #remainingWaits(request: Request, waits: Waits): Promise<Waits | null> {
+    const { calls, untilMs, loss } = waits;
+    if (Date.now() >= (untilMs ?? Infinity) || loss?.lost !== undefined) return null;
+    const metas = calls.length === 0 ? [] : await this.#ports.backend.fetchMany(calls);
+    const hasOutcome = metas.some((meta) => meta instanceof Error || READY_STATES.has(meta.status));
+    if (hasOutcome || (await this.#isSignalled(request, waits))) return null;
+    return loss === undefined || Date.now() < loss.atMs
+      ? waits
+      : { ...waits, loss: await this.#lostCalls.check(loss, calls, metas) };
+  }
+
+  /** Returns true if an awaited value has come, the handler has gone on, or the job is asked to pause. */
+  async #isSignalled(request: Request, { values, idleMs }: Waits): Promise<boolean> {
+    const { backend, config } = this.#ports;
+    const [{ [IDLE_FIELD]: idle, ...sent }, pauseFlag] = await Promise.all([
+      this.#progressOf(request).readSome([IDLE_FIELD, ...values.map((name) => VALUE_PREFIX + name)]),
+      this.#jobOf(request) && backend.values.get(jobKeys(config).pause(request.id)),
+    ]);
+    return Object.keys(sent).length > 0 || Number(idle) > idleMs || pauseFlag === '1';
+  }
+
+  async #park(request: Request, waits: Waits): Promise<boolean> {
+    const { background, logger, park } = this.#ports;
+    const { delivery, headers, id } = request;
+    const { queue, field } = delivery;
+    const dueMs = dueTimeOf(waits);
+    const message = suspendMessage(delivery.raw, delivery.decode(), waits, inheritedCall(headers.custom));
+    const until = waits.untilMs === null ? null : new Date(waits.untilMs).toISOString();
+    const job = this.#jobOf(request);
+    if (job !== undefined)
+      await job.recordWaiting(request, { steps: waits.steps, until, parked: { queue, field } }, dueMs);
+    else
+      // Not awaited: during an outage of the result backend, the task would exist only in this process.
+      this.#progressOf(request)
+        .keepPast(dueMs)
+        .catch((error: unknown) => logger.warn(`the steps of task ${id} may expire while it waits`, { error }));
+    request.takeAck();
+    if (!(await park(delivery, dueMs / 1000, { message, awaitedIds: waits.calls }))) return false;
+    this.#watcher.watch({ queue, field }, waits.calls, dueMs);
+    const wake = (isSignalled: boolean): unknown => isSignalled && this.#watcher.wake(queue, [field]);
+    background.run(
+      'checking a suspended task',
+      this.#isSignalled(request, waits).then(wake, () => wake(true)),
+    );
+    return true;
+  }
+
+  #progressOf({ id, headers }: Request): Progress {
+    const { backend, config } = this.#ports;
+    const call = (): string => inheritedCall(headers.custom) ?? '';
+    return new Progress({ id, keys: jobKeys(config), values: () => backend.values, call });
+  }
+}
+
+function dueTimeOf({ calls, values, untilMs, loss }: Waits): number {
+  const isOnlyAsleep = calls.length + values.length === 0 && untilMs !== null;
+  return Math.min(untilMs ?? Infinity, loss?.atMs ?? Infinity, isOnlyAsleep ? Infinity : Date.now() + MAX_PARKED_MS);
+}

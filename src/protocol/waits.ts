@@ -1,0 +1,126 @@
+/**
+ * The message of a *suspended* task: one whose run has ended because it had only waits left. It is the message that the run
+ * received, changed into a snooze, with the waits in a property. Unlike a header, a property is not copied to a retry.
+ * Release 1.1.0 ignores the property, and runs the task whenever the message is due.
+ */
+import { isObjectNotArray } from '../util/values/objects.ts';
+import { changeCrashes } from './crashes.ts';
+import type { Envelope } from './envelope.ts';
+import { CALL_HEADER, SNOOZED_HEADER } from './origin.ts';
+import { asciiString, setRedelivered } from './redelivery.ts';
+import { setMembers } from './set-header.ts';
+import { isoformat } from './values/iso8601.ts';
+
+/** A step that waits. */
+export interface WaitingStep {
+  /** The name of the step. */
+  readonly name: string;
+  /** What it waits for: another task (`task.call`), a time (`task.sleep`) or a value (`task.waitFor`). */
+  readonly kind: 'call' | 'sleep' | 'value';
+  /** For a call, the id of the other task. */
+  readonly taskId?: string;
+  /** When the sleep ends or the wait times out, in ISO 8601. Null if it has no timeout. */
+  readonly until: string | null;
+}
+
+/** What a suspended task waits for. It runs again when any of these waits has ended. */
+export interface Waits {
+  /** The first steps that wait, for display. */
+  readonly steps: readonly WaitingStep[];
+  /** The ids of the awaited tasks. */
+  readonly calls: readonly string[];
+  /** The names of the awaited values. */
+  readonly values: readonly string[];
+  /** The earliest end of a sleep or timeout, in Unix milliseconds. */
+  readonly untilMs: number | null;
+  /** For how long the run was idle before it was suspended. */
+  readonly idleMs: number;
+  /** Set if a call may turn out to be lost. */
+  readonly loss?: LossCheck;
+  /** The message's `expires` header, which applies to the handler's own retries only. */
+  readonly expires?: string | null;
+}
+
+/** The search for calls that have neither a state nor a message (features/jobs/worker/lost-calls.ts). */
+export interface LossCheck {
+  /** The time of the next search, in Unix milliseconds. */
+  readonly atMs: number;
+  /** The queues to which the calls were sent. */
+  readonly queues: readonly string[];
+  /** The calls that the last search has not found. */
+  readonly missing?: readonly string[];
+  /** The calls that two searches in a row have not found. */
+  readonly lost?: readonly string[];
+}
+
+export const MAX_LISTED_WAITS = 100;
+
+const PROPERTY = 'celeriac_waits';
+/** A worker that does not know the property waits for the ETA, and so should not wait long. */
+const MAX_ETA_MS = 30_000;
+
+/** Returns null unless the message is that of a suspended task. If the property is damaged, the task simply runs. */
+export function waitsOf({ properties }: Pick<Envelope, 'properties'>): Waits | null {
+  const given = properties[PROPERTY];
+  if (given === undefined || !isObjectNotArray(given)) return null;
+  const { steps, calls, values, untilMs, idleMs, loss } = given;
+  const isValid =
+    isListOf(steps, (step) => isObjectNotArray(step) && isText(step['name'])) &&
+    isListOf(calls, isText) &&
+    isListOf(values, isText) &&
+    (untilMs === null || isTime(untilMs)) &&
+    typeof idleMs === 'number' &&
+    (loss === undefined || isLossCheck(loss));
+  return isValid ? (given as unknown as Waits) : null;
+}
+
+/** Returns the ETA of a suspended message, in Unix milliseconds. */
+export function etaOf({ calls, values, untilMs }: Waits): number {
+  const latestMs = Date.now() + MAX_ETA_MS;
+  return calls.length + values.length === 0 ? (untilMs ?? latestMs) : Math.min(untilMs ?? Infinity, latestMs);
+}
+
+/**
+ * Changes a received message into that of a suspended task. The body stays as it is, because the next run must get the
+ * same arguments even if the handler has changed its own copy.
+ *
+ * @param call - the hash of the call to which the task's steps belong
+ */
+export function suspendMessage(raw: string, envelope: Envelope, waits: Waits, call: string | undefined): string {
+  const { headers, properties } = envelope;
+  const info = properties['delivery_info'];
+  const isRedelivered = isObjectNotArray(info) && info['redelivered'] === true;
+  const fresh = isRedelivered ? changeCrashes(setRedelivered(raw, false), () => null) : raw;
+  const expires = typeof headers['expires'] === 'string' ? headers['expires'] : waitsOf(envelope)?.expires;
+  const snooze = setMembers(fresh, 'headers', {
+    eta: asciiString(isoformat(etaOf(waits))),
+    expires: 'null',
+    [SNOOZED_HEADER]: 'true',
+    ...(call !== undefined && { [CALL_HEADER]: asciiString(call) }),
+  });
+  // celeriac's other properties, such as those of a debounced call, concern only the first start.
+  const obsolete = Object.keys(properties).filter((name) => name.startsWith('celeriac_'));
+  return setMembers(snooze, 'properties', {
+    ...Object.fromEntries(obsolete.map((name) => [name, undefined])),
+    [PROPERTY]: JSON.stringify({ ...waits, expires }),
+  });
+}
+
+function isLossCheck(value: unknown): boolean {
+  if (!isObjectNotArray(value)) return false;
+  const { atMs, queues, missing = [], lost = [] } = value;
+  return isTime(atMs) && [queues, missing, lost].every((list) => isListOf(list, isText));
+}
+
+/** Returns true for a time that a `Date` can hold. */
+function isTime(value: unknown): boolean {
+  return typeof value === 'number' && !Number.isNaN(new Date(value).getTime());
+}
+
+function isText(value: unknown): boolean {
+  return typeof value === 'string' && value !== '';
+}
+
+function isListOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
+  return Array.isArray(value) && value.every(isItem);
+}
