@@ -19,7 +19,9 @@ const ROWS = Array.from({ length: 500_000 }, () => ({ a: [], b: {} }));
 const PADDING = 'x'.repeat(100_000);
 
 /** The app dies when it decodes this type, or any message of the serializer. */
-class Fatal {}
+class Fatal {
+  readonly name = 'fatal';
+}
 const fatal = new Fatal();
 registerType(Fatal, 'fatal', String, () => fatal);
 registerSerializer('fatal', { contentType: 'application/x-fatal', encode: JSON.stringify, decode: JSON.parse });
