@@ -1,5 +1,5 @@
 /** Builds a released version from Git history into .cache, so that tests can run it beside the current code. */
-import { transformSync, type Options } from '@swc/core';
+import { transformSync } from '@swc/core';
 import { execFile } from 'node:child_process';
 import {
   cpSync,
@@ -54,20 +54,18 @@ export async function releasedCheckout(commit: string): Promise<string> {
 
 /** Transpiles each file without type checking. The types were checked at release time. */
 function compile(from: string, to: string): void {
-  const options: Options = {
-    swcrc: false,
-    jsc: {
-      parser: { syntax: 'typescript' },
-      target: 'es2023',
-      transform: { verbatimModuleSyntax: true },
-      rewriteRelativeImportExtensions: true,
-    },
-  };
+  // Not written in the call, because swc's types lack the last option.
+  const jsc = {
+    parser: { syntax: 'typescript' },
+    target: 'es2023',
+    transform: { verbatimModuleSyntax: true },
+    rewriteRelativeImportExtensions: true,
+  } as const;
   for (const name of readdirSync(from, { recursive: true, encoding: 'utf8' })) {
     const path = join(from, name);
     if (name.endsWith('.d.ts')) continue;
     if (name.endsWith('.ts')) {
-      const { code } = transformSync(readFileSync(path, 'utf8'), options);
+      const { code } = transformSync(readFileSync(path, 'utf8'), { swcrc: false, jsc });
       const target = join(to, name.replace(/\.ts$/, '.js'));
       mkdirSync(dirname(target), { recursive: true });
       writeFileSync(target, code);
