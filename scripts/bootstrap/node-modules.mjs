@@ -53,8 +53,6 @@ const IN_FOLDER = ['--global=false', '--location=project', '--dry-run=false', '-
 export async function ensureNodeModules({ log, folder = inRoot() }) {
   if (isUpToDate(folder)) return;
   const example = relative(inRoot(), folder);
-  // The examples' packages need no install scripts, and `prepare` would rebuild the linked checkout.
-  const flags = example === '' ? [] : ['--ignore-scripts'];
   await withLock(
     inCache('npm.lock'),
     async () => {
@@ -62,8 +60,9 @@ export async function ensureNodeModules({ log, folder = inRoot() }) {
       const startedAt = performance.now();
       log.step('npm', `installing packages (npm ci${example && ` in ${example}`})`);
       try {
+        // No package needs its install script. Two would compile optional C++, and `prepare` would build the checkout.
         // prettier-ignore
-        await run('npm', ['ci', '--no-audit', '--no-fund', '--loglevel', 'error', ...IN_FOLDER, ...flags], {
+        await run('npm', ['ci', '--no-audit', '--no-fund', '--loglevel', 'error', '--ignore-scripts', ...IN_FOLDER], {
           cwd: folder,
           // With production settings, npm would omit the dev dependencies, including the compiler.
           env: { ...process.env, NODE_ENV: 'development', npm_config_omit: '' },
