@@ -29,6 +29,9 @@ const OWN_PACKAGES = Object.entries(OWN_VERSIONS)
   .join(' ');
 const INSTALL_MS = 900_000;
 const APP = 'own-packages.mjs';
+const COMMIT = 'git -c user.name=test -c user.email=test@example.invalid commit --no-gpg-sign -qm files';
+/** The development tools with the most packages. The build needs none of them. */
+const LARGE_TOOLS = /jest|testcontainers|dclint|dependency-cruiser|typedoc|oxlint|oxfmt|playwright|swc|bullmq/;
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const folder = tempFolder();
@@ -44,8 +47,7 @@ beforeAll(async () => {
   const files = await shell(root, 'git ls-files -z --cached --others --exclude-standard');
   for (const file of files.split('\0'))
     if (file !== '' && existsSync(join(root, file))) cpSync(join(root, file), join(origin, file));
-  const commit = 'git -c user.name=test -c user.email=test@example.invalid commit --no-gpg-sign -qm files';
-  await shell(origin, `git init -q && git add --all --force && ${commit}`);
+  await shell(origin, `git init -q && git add --all --force && ${COMMIT}`);
   await shell(folder, 'git clone -q origin celeriac');
 }, INSTALL_MS);
 
@@ -61,6 +63,7 @@ function environment(): NodeJS.ProcessEnv {
     npm_config_audit: 'false',
     // If a command is missing, npx must not fetch a package of that name.
     npm_config_yes: 'false',
+    PIP_COMPILE: 'false',
     CELERY_BROKER_URL: broker,
     CELERY_RESULT_BACKEND: broker,
   };
@@ -208,7 +211,19 @@ test(
 test(
   "when installed from git, celeriac builds itself and uses the project's own packages",
   async () => {
-    const project = await newProject('from-git', `npm install git+file://${origin} ${OWN_PACKAGES}`);
+    // The first test has installed every tool and checked every type, so this repository spares npm most of both.
+    const repository = join(folder, 'repository');
+    await shell(folder, 'git clone -q origin repository');
+    const manifest = JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8')) as { devDependencies: object };
+    const needed = Object.entries(manifest.devDependencies).filter(([name]) => !LARGE_TOOLS.test(name));
+    writeFileSync(
+      join(repository, 'package.json'),
+      JSON.stringify({ ...manifest, devDependencies: Object.fromEntries(needed) }),
+    );
+    cpSync(join(clone, '.cache', 'declarations'), join(repository, '.cache', 'declarations'), { recursive: true });
+    await shell(repository, `npm install --package-lock-only --ignore-scripts && git add --all --force && ${COMMIT}`);
+
+    const project = await newProject('from-git', `npm install git+file://${repository} ${OWN_PACKAGES}`);
     expect(existsSync(join(project, 'node_modules', 'typescript'))).toBe(false);
     await expectOwnPackages(project);
   },
