@@ -26,7 +26,7 @@ import { testChannel, testPort } from '../../support/channel.ts';
 import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { calls, popsFrom, Proxy, type Held, type Instant, type Matcher } from '../../support/proxy.ts';
-import { makeDue } from '../../support/time-passes.ts';
+import { endLeases, makeDue } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
 
 const instants: Instant[] = ['command', 'reply'];
@@ -121,8 +121,12 @@ async function killAt(held: Promise<Held>, victim: RunningWorker): Promise<void>
   proxy.cutAll();
 }
 
-/** Starts another consumer, which acknowledges every message. Returns a getter for the task ids that it received. */
-async function survive(): Promise<() => string[]> {
+/**
+ * Starts another consumer, which acknowledges every message. Returns a getter for the task ids that it received. The
+ * victim's lease is ended first, unless the test waits for it to expire.
+ */
+async function survive({ waitForLease = false } = {}): Promise<() => string[]> {
+  if (!waitForLease) await endLeases(redis);
   const ran: string[] = [];
   const survivor = testChannel(url, {
     leaseSeconds: 2,
@@ -171,7 +175,7 @@ describe.each(instants)('tasks are recovered after a worker is killed with a Red
     await send('tasks.mark_late');
     const held = proxy.hold(instant, matches);
     await killAt(held, await startVictim());
-    await expectAllRan(await survive());
+    await expectAllRan(await survive({ waitForLease: true }));
   });
 
   test('during a blocking pop', async () => {
@@ -254,6 +258,7 @@ describe.each(instants)('tasks are recovered after a worker is killed with a Red
     const first = await startWorker({ broker: url }, { args: ['-c', '5'], settings });
     await until('all held', async () => (await redis.command('HLEN', 'unacked')) === ids.length);
     await first.kill();
+    await endLeases(redis);
     const instance = ((await redis.command('ZRANGE', 'celeriac:members', 0, -1)) as string[])[0] ?? 'none';
     const held = proxy.hold(instant, (command) => matches(command) && command.some((word) => word.includes(instance)));
     await killAt(held, await startVictim());
