@@ -19,7 +19,7 @@ const MAX_LOST_CHECKED = 50;
 
 const TYPING_PAUSE_MS = 400;
 
-const MANY_TEXT = 'The tasks run again under their ids, with their arguments.';
+const MANY_TEXT = 'The tasks run again from their start, under their ids and with their arguments.';
 
 /** The body of a chord gets the error of its failed part without having run, and has no arguments to run with. */
 export const canRerun = ({ state, worker, exception }: Pick<Task, 'state' | 'worker' | 'exception'>): boolean =>
@@ -38,10 +38,18 @@ const rerun = (body: object | string): Promise<Outcome> => post<ActionResult>('h
 /** Reruns selected rows. If a request fails, its tasks are reported and the other requests are still sent. */
 export function RerunSelected(props: { tasks: readonly Pick<Task, 'id' | 'state'>[]; label?: string }) {
   const { tasks, label = 'Run again' } = props;
-  const lost = idsOf(tasks.filter(({ state }) => state === 'LOST'));
-  const failed = idsOf(tasks.filter(({ state }) => state !== 'LOST'));
+  const allLost = idsOf(tasks.filter(({ state }) => state === 'LOST'));
+  const allFailed = idsOf(tasks.filter(({ state }) => state !== 'LOST'));
+  const checked = { ids: [...allLost.slice(0, MAX_LOST_CHECKED), ...allFailed] };
   const run = async (): Promise<Outcome> => {
-    const { sent = [], refused = [] } = await rerun({ ids: [...failed, ...lost.slice(0, LOST_PER_REQUEST)] });
+    // The manager leaves out a task whose sender runs again, but only if it sees both in one request.
+    const isSplit = allLost.length > LOST_PER_REQUEST;
+    const { refused = [] } = isSplit ? await preview<ActionResult>('history/rerun', { ...checked, dry_run: true }) : {};
+    const isLeft = (id: string): boolean => !refused.some((each) => each.id === id);
+    const lost = allLost.filter(isLeft);
+    const first = [...allFailed.filter(isLeft), ...lost.slice(0, LOST_PER_REQUEST)];
+    const { sent = [], refused: others = [] } = first.length === 0 ? {} : await rerun({ ids: first });
+    refused.push(...others);
     for (let at = LOST_PER_REQUEST; at < lost.length; at += LOST_PER_REQUEST) {
       const ids = lost.slice(at, at + LOST_PER_REQUEST);
       const result = await rerun({ ids }).catch((error: unknown): Partial<Outcome> => {
@@ -61,7 +69,7 @@ export function RerunSelected(props: { tasks: readonly Pick<Task, 'id' | 'state'
       asks={MANY_TEXT}
       run={run}
     >
-      <RerunWarnings choice={{ ids: [...lost.slice(0, MAX_LOST_CHECKED), ...failed] }} total={tasks.length} />
+      <RerunWarnings choice={checked} total={tasks.length} />
     </Action>
   );
 }
@@ -74,7 +82,7 @@ export function Rerun({ task, on }: { task: Pick<Task, 'id' | 'args' | 'kwargs'>
     <Action
       label="Run again"
       on={on}
-      asks="The task runs again under its id."
+      asks="The task runs again from its start, under its id."
       run={async ({ args, kwargs, ...others }) =>
         rerun(jsonBody({ ...choice, scope: enteredScope(others) }, { args, kwargs }))
       }
@@ -142,7 +150,7 @@ function RerunWarnings({ choice, total, children, ifRefused, takesScope = false 
   const scopeNames = useRef<string[] | undefined>(undefined);
   if (takesScope) scopeNames.current ??= dryRun.data?.refused?.[0]?.needs_scope;
   const outcome = dryRun.data && withLinks(dryRun.data);
-  // The manager checks only the first tasks of a long list.
+  // The manager checks only some tasks of a long list.
   const checked = [...idsOf(outcome?.sent), ...idsOf(outcome?.refused)];
   const isPartial = checked.length > 0 && checked.length < total;
   const isRefused = outcome?.sent?.length === 0 && checked.length >= total;

@@ -5,8 +5,9 @@ import type { HistoryKeys } from './keys.ts';
 /**
  * - `revoked`: its message was made to expire, so a worker reports the revoked task as expired
  * - `lost-part`: it was lost, and its chord has counted it as failed. The value is the group's id.
+ * - `rerun`: it was sent again. The value is the time of its last rerun, in Unix milliseconds.
  */
-export type Flag = 'revoked' | 'lost-part';
+export type Flag = 'revoked' | 'lost-part' | 'rerun';
 
 const FLAG_SECONDS = 7 * 86_400;
 

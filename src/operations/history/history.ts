@@ -101,6 +101,9 @@ const SAME_FAILURE_MS = 5000;
 const DRY_RUNS_AT_ONCE = 10;
 /** An excerpt transfers all events again, so a process that needs more than this is better off with a whole copy. */
 const EXCERPTS_PER_MINUTE = 10;
+const REPEATED_ADVICE =
+  'the task that sent it runs again, or has done so, and calls it anew. If it does not, run this task again by itself';
+const REPEATED_NOTE = 'The task that sent it has run again since, and may have had this work done already.';
 const RERUN_OPTIONS = ['args', 'kwargs', 'check', 'dryRun', 'scope'];
 const FILTER_FIELDS = Object.keys({
   state: true,
@@ -311,7 +314,10 @@ export class TaskHistory {
     return this.#rerun(taskId, options, new SourceQueues(this.#ports()));
   }
 
-  /** Reruns the tasks with the given ids, or all failed tasks that match a filter (oldest first). */
+  /**
+   * Reruns the tasks with the given ids, or all failed tasks that match a filter (oldest first). It refuses a task whose
+   * sender runs again too, or has since it failed, because that sends its calls anew. A single id is exempt.
+   */
   async rerunAll(choice: readonly string[] | TaskFilter, options: RerunOptions = {}): Promise<RerunReport> {
     checkNames('rerunAll', arguments, RERUN_OPTIONS, 1);
     if (!Array.isArray(choice)) checkFilter(choice);
@@ -321,7 +327,16 @@ export class TaskHistory {
       checkScope(this.#ports().config, options.scope);
     }
     const ids = Array.isArray(choice) ? (choice as string[]) : await this.#failedIds(choice as TaskFilter);
-    await this.#refresh();
+    const { states, keys: historyKeys } = await this.#refresh();
+    const { sendersOf } = await import('./on-demand.ts');
+    const senders = await sendersOf({ ...this.#ports(), historyKeys }, ids, (id) => states.get(id));
+    const sentIds = new Set<string>();
+    const isSingle = Array.isArray(choice) && ids.length === 1;
+    const isRepeated = (taskId: string): boolean => senders.isRepeated(taskId, sentIds);
+    const leftOut = (taskId: string): (typeof refused)[number] | null =>
+      !isSingle && isRepeated(taskId)
+        ? { taskId, reason: `task ${taskId} cannot run again with others: ${REPEATED_ADVICE}` }
+        : null;
     const sent: Rerun[] = [];
     const refused: { taskId: string; reason: string }[] = [];
     const needScope: string[] = [];
@@ -333,10 +348,16 @@ export class TaskHistory {
         return { taskId, reason: error.message };
       });
     const atOnce = options.dryRun === true ? DRY_RUNS_AT_ONCE : 1;
-    for (let at = 0; at < ids.length; at += atOnce) {
-      for (const outcome of await Promise.all(ids.slice(at, at + atOnce).map(attempt))) {
+    for (let at = 0; at < senders.order.length; at += atOnce) {
+      const chunk = senders.order.slice(at, at + atOnce);
+      for (const attempted of await Promise.all(chunk.map(async (id) => leftOut(id) ?? attempt(id)))) {
+        // A dry run checks a task at the same time as its sender.
+        const outcome = 'reason' in attempted ? attempted : (leftOut(attempted.taskId) ?? attempted);
         if ('reason' in outcome) refused.push(outcome);
-        else sent.push(outcome);
+        else {
+          sent.push(isRepeated(outcome.taskId) ? { ...outcome, notes: [...outcome.notes, REPEATED_NOTE] } : outcome);
+          sentIds.add(outcome.taskId);
+        }
       }
     }
     return { sent, refused, ...(needScope.length > 0 && { needScope }) };

@@ -34,6 +34,7 @@ import {
   withOverrides,
   type ArgumentChanges,
 } from './rerun-arguments.ts';
+import { savedWork } from './saved-work.ts';
 import type { SourceQueues } from './source-queues.ts';
 import { sendingWith } from '../../tasks/context/passed-headers.ts';
 import { rejectOtherScope, requireScope, resultNote } from './rerun-scope.ts';
@@ -82,7 +83,11 @@ interface KeptMessage {
   readonly source: RerunSource;
 }
 
-const JOB_REFUSAL = withCommand('it is a job, so restart it instead', 'celeriac jobs restart');
+const RESTART_ADVICE = withCommand('it is a job, so restart it instead', 'celeriac jobs restart');
+const RESUME_ADVICE = withCommand(
+  'it is a job, so resume it instead, which keeps its finished work',
+  'celeriac jobs resume',
+);
 const CHORD_NOTE = "It is a part of a chord. If the chord has failed already, the chord's body will not run.";
 const LOST_NOTE = 'Its worker died while it ran, so it may have done some or all of its work already.';
 const LOST_PART_NOTE = 'Its chord cannot get its result, and fails. To run the body, send the whole chord again.';
@@ -100,7 +105,7 @@ export async function planRerun(ports: RerunPorts, taskId: string, changes: Chan
   // The state is PENDING if the task's result was ignored or has expired, or if a client died during a rerun.
   const mayHaveFailed = state === FAILURE || state === PENDING;
   const failure = kept?.failure;
-  if (mayHaveFailed && failure?.withoutMessage === 'job') refuse(taskId, JOB_REFUSAL);
+  if (mayHaveFailed && failure?.withoutMessage === 'job') refuse(taskId, await jobAdvice(ports, taskId));
   if (READY_STATES.has(state) && state !== FAILURE) refuseState(taskId, state);
   const keptMessage = async (): Promise<KeptMessage | null> =>
     kept?.message == null ? deadLetterOf(ports, taskId, failure) : keptFailure(kept.failure, kept.message);
@@ -147,7 +152,13 @@ async function lostRun(ports: RerunPorts, taskId: string): Promise<LostRun | nul
 
 /** A job whose worker died has no kept failure that says that it is a job. */
 async function refuseJob(ports: RerunPorts, taskId: string): Promise<void> {
-  if ((await storedState(ports, taskId)).isJob) refuse(taskId, JOB_REFUSAL);
+  if ((await storedState(ports, taskId)).isJob) refuse(taskId, await jobAdvice(ports, taskId));
+}
+
+async function jobAdvice(ports: RerunPorts, taskId: string): Promise<string> {
+  const { resumedAs } = await storedState(ports, taskId);
+  if (resumedAs !== null) return `it is a job, and has been resumed as ${resumedAs}`;
+  return (await savedWork(ports, taskId)) === null ? RESTART_ADVICE : RESUME_ADVICE;
 }
 
 function refuseState(taskId: string, state: string): never {

@@ -12,10 +12,12 @@
 import { FailedResults } from '../../backend/failed-results.ts';
 import { RedisReplyError } from '../../errors.ts';
 import { announceSend } from '../../features/history/announced-sends.ts';
+import { Flags } from '../../features/history/flags.ts';
 import { RerunLock } from '../../features/history/rerun-lock.ts';
 import type { RerunReply } from '../../features/history/scripts.ts';
 import type { ArgumentChanges } from './rerun-arguments.ts';
 import { planRerun, refuse, type RequeuePlan, type RerunPlan, type RerunPorts } from './rerun-plan.ts';
+import { savedWork } from './saved-work.ts';
 import { UNKNOWN_CALL } from '../../backend/progress.ts';
 import { callOf, readCall } from '../../features/jobs/store/call.ts';
 import { Progress } from '../../features/jobs/store/call-progress.ts';
@@ -46,13 +48,15 @@ export interface Rerun {
 }
 
 const SENT_BY_ANOTHER = 'another client has just sent it';
+const STEPS_NOTE = 'It starts over: its finished steps run again, and the tasks that they had called are called anew.';
 const NOT_REQUEUED = 'its message could not be requeued. It may have just been recovered';
 
 export async function rerun(ports: RerunPorts, taskId: string, options: RerunOptions): Promise<Rerun> {
   const prepare = async (): Promise<RerunPlan | RequeuePlan> => {
     const plan = await planRerun(ports, taskId, options);
     await options.check?.(plan.taskName);
-    return plan;
+    if ('requeue' in plan || (await savedWork(ports, taskId)) !== 'steps') return plan;
+    return { ...plan, notes: [...plan.notes, STEPS_NOTE] };
   };
   const { taskName, notes } = await (options.dryRun === true ? prepare() : prepareAndSend(ports, taskId, prepare));
   return { taskId, taskName, notes };
@@ -77,6 +81,7 @@ async function prepareAndSend(
       const unsentSeconds = plan.source.kind === 'result' ? ports.config.celeriacFailedMaxAge : 0;
       if (!(await lock.begin(unsentSeconds))) refuse(taskId, 'reading its failure took too long. Try again');
       if (backend.isEnabled) await discardSteps(ports, taskId, message.text);
+      await new Flags(ports.redis, ports.historyKeys).set('rerun', taskId, String(Date.now()));
       const reply = await sendAsPending(results, () => lock.send(message));
       if (reply !== 'sent') refuse(taskId, reply === 'dropped' ? 'its message has just been dropped' : SENT_BY_ANOTHER);
     });

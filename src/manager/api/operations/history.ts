@@ -83,7 +83,7 @@ export const HISTORY_OPERATIONS = [
       dry_run: z
         .boolean()
         .default(false)
-        .describe(`Only report what would happen to the first ${MAX_DRY_RUN_TASKS} tasks`),
+        .describe(`Only report what would happen, for at most ${MAX_DRY_RUN_TASKS} tasks`),
     }),
     output: documents.RerunResult,
     async handle({ app, input: { args, kwargs, scope, dry_run: dryRun, ...selection }, maySend }) {
@@ -102,7 +102,12 @@ export const HISTORY_OPERATIONS = [
           throw error instanceof ForbiddenError && ids.length > 1 ? new InputError(error.message) : error;
         }
       };
-      const { sent, refused, needScope } = await app.history.rerunAll(dryRun ? ids.slice(0, MAX_DRY_RUN_TASKS) : ids, {
+      // Of a filter's tasks, a dry run checks the latest, because a task usually fails before the one that waits for it.
+      const sample = selection.ids === undefined ? ids.slice(-MAX_DRY_RUN_TASKS) : ids.slice(0, MAX_DRY_RUN_TASKS);
+      const chosen = dryRun ? sample : ids;
+      // The only match of a filter was not named, so it must not count as a single id.
+      const choice = selection.ids === undefined && chosen.length === 1 ? { ids: chosen } : chosen;
+      const { sent, refused, needScope } = await app.history.rerunAll(choice, {
         args,
         kwargs,
         scope,

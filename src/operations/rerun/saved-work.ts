@@ -1,0 +1,20 @@
+/** Tells what a failed task has saved of its work, which a rerun repeats and a resume keeps. */
+import { ANY_CALL } from '../../backend/progress.ts';
+import { readCheckpoint } from '../../features/jobs/store/checkpoint-format.ts';
+import { STEP_COUNT } from '../../features/jobs/store/journal-fields.ts';
+import { jobKeys } from '../../features/jobs/store/keys.ts';
+import type { HistoryPorts } from './ports.ts';
+
+/** Returns null if nothing is saved, or if it cannot be read: the answer only selects a note or an advice. */
+export async function savedWork({ backend, config }: HistoryPorts, id: string): Promise<'steps' | 'checkpoint' | null> {
+  const keys = jobKeys(config);
+  const address = { key: keys.checkpoint(id), hash: keys.results(id), call: ANY_CALL };
+  try {
+    const saved = await (await backend()).values.progress?.(address, { kind: 'read', withFields: true });
+    if (saved === undefined) return null;
+    if (STEP_COUNT in saved.fields) return 'steps';
+    return saved.checkpoint !== null && readCheckpoint(address.key, saved.checkpoint) != null ? 'checkpoint' : null;
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,71 @@
+/**
+ * Finds the failed tasks whose work another task repeats. A task that starts over sends its calls anew, so a bulk rerun
+ * leaves out what it had sent before, directly or through others.
+ */
+import { Flags } from '../../features/history/flags.ts';
+import type { HistoryKeys } from '../../features/history/keys.ts';
+import type { TaskRecord } from '../../features/history/record.ts';
+import { jobKeysAt } from '../../features/jobs/store/keys.ts';
+import { JobStore } from '../../features/jobs/store/store.ts';
+import { storedStates } from '../state/stored-state.ts';
+import type { HistoryPorts } from './ports.ts';
+
+export interface Senders {
+  /** The tasks in their given order, except that each comes after its senders. */
+  readonly order: readonly string[];
+  /** Returns true if one of the task's senders is among `sent`, or has run again since the task failed. */
+  isRepeated(taskId: string, sent: ReadonlySet<string>): boolean;
+}
+
+export async function sendersOf(
+  ports: HistoryPorts & { readonly historyKeys: HistoryKeys },
+  ids: readonly string[],
+  known: (id: string) => TaskRecord | undefined,
+): Promise<Senders> {
+  // Without events, only its result names the parent of a task that failed in Python.
+  const stored = await storedStates(
+    ports,
+    ids.filter((id) => known(id) === undefined),
+  );
+  const senders = new Map(ids.map((id) => [id, ancestorsOf(id)]));
+  const all = [...new Set([...senders.values()].flat())];
+  const [rerunAt, replacedJobs] = await Promise.all([
+    new Flags(ports.redis, ports.historyKeys).read('rerun', all),
+    jobsThatRanAgain(ports, all),
+  ]);
+  const order = new Set<string>();
+  for (const [id, ancestors] of senders) {
+    for (const ancestor of ancestors.toReversed()) if (senders.has(ancestor)) order.add(ancestor);
+    order.add(id);
+  }
+  return {
+    order: [...order],
+    isRepeated(taskId, sent) {
+      const failedAtMs = known(taskId)?.atMs ?? stored.get(taskId)?.doneAtMs ?? 0;
+      return (senders.get(taskId) ?? []).some(
+        (id) => sent.has(id) || replacedJobs.has(id) || Number(rerunAt.get(id)) > failedAtMs,
+      );
+    },
+  };
+
+  /** Returns the nearest first. The root is named even if the history lacks a task in between. */
+  function ancestorsOf(id: string): string[] {
+    const line = new Set([id]);
+    // The loop also visits what it adds. A task can be its own parent, after a retry or a replacement.
+    for (const each of line) line.add(known(each)?.parentId ?? stored.get(each)?.parentId ?? id);
+    return [...line.add(known(id)?.rootId ?? id)].slice(1);
+  }
+}
+
+/** Returns the jobs that were restarted, or were resumed after a failure, which sends their failed calls anew. */
+async function jobsThatRanAgain({ backend, config }: HistoryPorts, ids: readonly string[]): Promise<Set<string>> {
+  const { redis } = await backend();
+  if (redis === null || ids.length === 0) return new Set();
+  const jobs = await new JobStore(redis, await jobKeysAt(redis, config)).read(ids);
+  const again = jobs.filter(
+    ({ record }) =>
+      record !== null &&
+      (record.restarts || record.restartedAs !== null || (record.endedAs === 'failed' && record.resumedAs !== null)),
+  );
+  return new Set(again.map(({ id }) => id));
+}
