@@ -181,8 +181,8 @@ export class JobManager {
   }
 
   /**
-   * Resumes a paused job, or a failed job that saved a checkpoint, and returns the id of the new job that continues
-   * from the checkpoint. The callbacks and remaining chain move to the new job. So does the chord of a paused job, and
+   * Resumes a paused job, or a failed job that has steps or a checkpoint, and returns the id of the new job that
+   * continues from there. The callbacks and remaining chain move to the new job. So does the chord of a paused job, and
    * callers that wait for its id receive the new job's outcome. A failed job keeps its failure, and so does its chord. If
    * the job has not stopped yet and its pause can be withdrawn, it carries on, and its own id is returned.
    *
@@ -194,7 +194,8 @@ export class JobManager {
   }
 
   /**
-   * Runs a job again from the beginning and returns the id of the new job. A paused job is replaced by the new job.
+   * Runs a job again from the beginning, including its finished steps, and returns the id of the new job.
+   * A paused job is replaced by the new job.
    * Repeated calls return the same new job until it has finished, and for at least 10 seconds unless it is cancelled.
    * The chain and callbacks of a finished job do not go on after the new job, and a warning in the log says so.
    *

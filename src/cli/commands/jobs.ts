@@ -48,13 +48,15 @@ export function jobsCommand(): Command {
     .addCommand(
       actionCommand(
         'resume',
-        'Continue a paused or failed job from its checkpoint, and print the new job.',
+        'Continue a paused or failed job from its steps and checkpoint, and print the new job.',
         async (manager, id) => manager.getJob(await manager.resumeJob(id)),
       ),
     )
     .addCommand(
-      actionCommand('restart', 'Run a job again from the start, and print the new job.', async (manager, id) =>
-        manager.getJob(await manager.restartJob(id)),
+      actionCommand(
+        'restart',
+        'Run a job again from the start, including its finished steps, and print the new job.',
+        async (manager, id) => manager.getJob(await manager.restartJob(id)),
       ),
     )
     .addCommand(

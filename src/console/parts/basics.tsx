@@ -95,6 +95,7 @@ const TONES: Readonly<Record<string, string>> = {
   silent: 'warn',
   retry: 'warn',
   paused: 'warn',
+  waiting: 'warn',
   rejected: 'warn',
   started: 'busy',
   running: 'busy',

@@ -1,12 +1,13 @@
 import type { ComponentChildren } from 'preact';
 import { path, post, useApi } from '../api.ts';
-import type { Api, Task, Whereabouts } from '../documents.ts';
+import type { Api, Job, Task, Whereabouts } from '../documents.ts';
 import { pluralize } from '../format.ts';
 import { Action } from '../parts/action.tsx';
 import { Card, Code, DetailList, Loaded, Page, State, Unknown } from '../parts/basics.tsx';
 import { Canvas } from '../parts/canvas.tsx';
 import { linkToTasks } from '../parts/count.tsx';
 import { Unknowns } from '../parts/coverage.tsx';
+import { canResume, Restart, Resume } from '../parts/job-actions.tsx';
 import { Menu } from '../parts/menu.tsx';
 import { QueueLink } from '../parts/queue-parts.tsx';
 import { canRerun, Requeue, Rerun } from '../parts/rerun-actions.tsx';
@@ -50,8 +51,12 @@ export function TaskView({ id }: Route) {
     workflow?.chords.some(({ group_id, size }) => group_id === drawn?.group_id && size !== null) === true;
   // The main action depends on these searches, and must not change under the pointer.
   const { data, error } = state === 'LOST' ? related : state === 'FAILURE' ? recorded : why;
-  const [main, ...others] =
-    state !== null && (data ?? error) ? actionsOf({ id, name, state, queue, task, isLostPart, why: why.data }) : [];
+  // This route answers for any task with a stored state, but only a job has a time of creation.
+  const hasFailed = state === 'FAILURE' || state === 'LOST';
+  const stored = useApi<Job>(hasFailed ? path`jobs/${id}` : null, SEARCH_EVERY_MS);
+  const job = stored.data?.created_at == null ? undefined : stored.data;
+  const isKnown = state !== null && (data ?? error) && (!hasFailed || (stored.data ?? stored.error));
+  const [main, ...others] = isKnown ? actionsOf({ id, name, state, queue, task, job, isLostPart, why: why.data }) : [];
   return (
     <Page
       title={name}
@@ -81,6 +86,11 @@ export function TaskView({ id }: Route) {
         <p class={why.error ? 'quiet' : 'quiet loading'}>{why.error?.message ?? 'Looking for the task…'}</p>
       ) : (
         <Explanation why={why.data} workflow={workflow} />
+      )}
+      {job !== undefined && (
+        <p class="explanation">
+          It is a job. <a href={link('jobs', id)}>Open the job</a>
+        </p>
       )}
       {isLostPart && <p class="hint">{LOST_PART_ADVICE}</p>}
       {(!isUnsent || Boolean(task?.steps.length)) && (
@@ -149,12 +159,16 @@ interface Situation {
   readonly queue: string | null;
   readonly task: Task | undefined;
   readonly why: Whereabouts | undefined;
+  /** Set if the task is a job that has failed or was lost. */
+  readonly job: Job | undefined;
   /** True if the task was lost, and a chord still waits for it. */
   readonly isLostPart: boolean;
 }
 
 /** Returns the actions that apply to the task, the main one first. */
-function actionsOf({ id, name, state, queue, task, why, isLostPart }: Situation): ComponentChildren[] {
+function actionsOf({ id, name, state, queue, task, job, why, isLostPart }: Situation): ComponentChildren[] {
+  if (job?.status === 'failed')
+    return (canResume(job) ? [Resume, Restart] : [Restart]).map((Again) => <Again jobs={[job]} on={name} />);
   if (state === 'LOST' && task === undefined) return [];
   const known = task ?? { id, name: why?.task_name, args: null, kwargs: null, worker: null };
   if (canRerun({ state, worker: known.worker, exception: task?.exception ?? why?.exception ?? null })) {

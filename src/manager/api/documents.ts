@@ -117,6 +117,14 @@ export const CheckpointDocument = z
   })
   .meta({ id: 'JobCheckpoint' });
 
+export const ArgumentsDocument = z
+  .object({
+    job_id: z.string(),
+    args: nullableString.describe("In Python's notation, masked as in the history. Null if unknown or hidden"),
+    kwargs: nullableString,
+  })
+  .meta({ id: 'JobArguments' });
+
 export const LogDocument = z
   .object({
     job_id: z.string(),

@@ -29,6 +29,7 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
   let operator: Operator;
   let page: Page;
   let release: () => void;
+  let charges = 0;
 
   beforeAll(async () => {
     url = redis.freshDb();
@@ -43,6 +44,15 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     app.task('order', { bind: true, job: true }, (task) =>
       task.call('pack', app.signature('echo', { args: [1] }).set({ queue: 'packing' })),
     );
+    app.task('pay', { bind: true, job: true }, async (task, order: number, password: string) => {
+      await task.step('log in', () => `${order} ${password}`.length);
+      for (let at = 0; at < 40; at += 1) await task.step(`charge ${at}`, () => (charges += 1));
+      await task.step('notify', () =>
+        task.step('mail', () => {
+          if (task.request.kwargs['original_job_id'] === undefined) throw new Error('the mail server is down');
+        }),
+      );
+    });
     await storePast();
     api = await startJobApi(url, { beatScheduler, celeriacManagerRateLimit: 0 });
     worker = testWorker(app, { nodename: 'main@h', concurrency: 30 });
@@ -293,6 +303,27 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     await operator.open(`jobs/${id}`);
     expect(await operator.row('Steps', 'pack').locator('a').getAttribute('href')).toBe(`#/tasks/${child?.id}`);
     await api.manager.cancelJob(id);
+  });
+
+  test("a failed job's page shows its failed step without scrolling, and resumes it", async () => {
+    const id = await api.manager.createJob('pay', { args: [7], kwargs: { password: 'hunter2' } });
+    await until('the failure', async () => (await app.history.get(id))?.state === 'FAILURE');
+    await operator.open(`tasks/${id}`);
+    await operator.button('Resume').waitFor();
+    await operator.follow('Open the job');
+    await operator.sees("{'password': '********'}");
+    const box = await operator.row('Steps', /^mail/u).boundingBox();
+    expect((box?.y ?? Infinity) + (box?.height ?? 0)).toBeLessThan(page.viewportSize()?.height ?? 0);
+    expect(await page.locator('.card h2').allInnerTexts()).toEqual(['Steps', 'Details', 'Traceback']);
+    await operator.inspect();
+    await operator.button('Show all').click();
+    await eventually(() => operator.table('Steps').locator('tbody tr').count(), 43);
+    await operator.choose('Restart');
+    await operator.sees('repeats its finished steps. To keep the finished work, resume it instead.');
+    await page.keyboard.press('Escape');
+    await operator.act('Resume', 'keeps its finished steps');
+    await operator.sees('completed', page.locator('.page-status'));
+    expect(charges).toBe(40);
   });
 
   test('a worker that is back comes first while the fate of a task is unknown, and an unknown worker has no report', async () => {

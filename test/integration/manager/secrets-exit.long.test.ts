@@ -74,6 +74,27 @@ test('the owner and admins see a job unmasked, and a viewer sees the rest of it'
   expect(body['progress']).toMatchObject({ visible: 'harmless', password: '********' });
 });
 
+test("a job's arguments are masked for its owner too, and stay as their sender has hidden them after a restart", async () => {
+  const argumentsOf = async (id: string) => (await api.ask(keyOf('root'), 'GET', `/jobs/${id}/arguments`)).body;
+  const text = await get(keyOf('alice'), `/jobs/${jobs.scheduled}/arguments`);
+  expect([text.includes("('scheduled', '********', {'visible': 'harmless'"), text.includes(SECRET)]).toEqual([
+    true,
+    false,
+  ]);
+  const id = await api.manager.createJob('other', { args: ['private'], argsrepr: '(hidden,)', queue: 'idle' });
+  await api.manager.restartJob(await api.manager.pauseJob(id).then(() => id));
+  expect(await argumentsOf((await api.manager.getJob(id)).resumedAs ?? '')).toMatchObject({ args: '(hidden,)' });
+  expect(JSON.stringify(await api.app.broker.command('LRANGE', 'idle', 0, -1))).not.toContain('private');
+  // Neither a record without these texts nor the history knows what the sender has hidden.
+  await api.app.broker.command(
+    'HSET',
+    `celeriac:job:${id}`,
+    'message',
+    '{"task": "other", "args": ["private"], "kwargs": {}, "headers": {}}',
+  );
+  expect(await argumentsOf(id)).toEqual({ job_id: id, args: null, kwargs: null });
+});
+
 test.each(['vera', 'alice'] as const)('a WebSocket shows %s what a GET does', async (user) => {
   const path = `/jobs/${jobs.failed}`;
   const socket = new WebSocket(`${api.server.url}/api/v1${path}/events`, { headers: keyOf(user) });

@@ -2,13 +2,14 @@
 import { z } from 'zod';
 import { ForbiddenError } from '../../../errors.ts';
 import { locationOf, principalOf } from '../context.ts';
-import { CheckpointDocument, JobDocument, JobListDocument, LogDocument, SentValueDocument } from '../documents.ts';
+import { ArgumentsDocument, CheckpointDocument, JobDocument, JobListDocument, LogDocument, SentValueDocument } from '../documents.ts';
 import { findClaim, storeKey, REPLAYED } from '../idempotency.ts';
 import { read } from '../input.ts';
 import { seesAll } from '../principal.ts';
 import { CreateJob, DeleteQuery, IdempotencyHeader, ListQuery, LogQuery, toJson } from '../schemas.ts';
 import { takeOver } from '../upgrade.ts';
 import { create } from './create-job.ts';
+import { jobArguments } from './job-arguments.ts';
 import { operation, type Call, type JobCall } from './operation.ts';
 import { Reply, type Stream } from './reply.ts';
 import { canvasWarnings } from '../../../features/jobs/store/succession.ts';
@@ -16,8 +17,8 @@ import { scopeField } from '../../../protocol/scope.ts';
 
 const ACTIONS = {
   pause: 'Pause a job. A running job stops at its next pause point',
-  resume: 'Continue a job from its checkpoint, as a new job',
-  restart: 'Run a job again from the start, as a new job',
+  resume: 'Continue a paused or failed job from its steps and checkpoint, as a new job',
+  restart: 'Run a job again from the start, as a new job. This repeats its finished steps',
   cancel: 'Cancel a job',
 };
 
@@ -120,6 +121,16 @@ export const JOB_OPERATIONS = [
       await manager.forgetJob(id);
       return toJson(job);
     },
+  }),
+  operation({
+    id: 'getJobArguments',
+    method: 'get',
+    path: '/jobs/{id}/arguments',
+    summary: 'Get the arguments of a job, as a text with its secrets masked',
+    access: 'owner',
+    output: ArgumentsDocument,
+    docs: { responses: { 200: 'The arguments' } },
+    handle: jobArguments,
   }),
   operation({
     id: 'getJobCheckpoint',

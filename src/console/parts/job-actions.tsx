@@ -1,0 +1,79 @@
+/** Buttons that pause, resume, restart or cancel jobs. */
+import { path, post } from '../api.ts';
+import type { ActionResult, Job } from '../documents.ts';
+import { link, route } from '../route.ts';
+import { Action, forEach } from './action.tsx';
+import { Menu } from './menu.tsx';
+
+interface Props {
+  readonly jobs: readonly Job[];
+  readonly on: string;
+}
+
+export const isActive = ({ status }: Job): boolean => ['pending', 'scheduled', 'running'].includes(status);
+
+/** The manager also refuses a failed job that has saved nothing, which a list does not show. */
+export const canResume = ({ status, resumed_as, restarted_as }: Job): boolean =>
+  status === 'paused' || (status === 'failed' && resumed_as === null && restarted_as === null);
+
+const runner = (jobs: readonly Job[], verb: string, done: string, message: string) => (): Promise<ActionResult> =>
+  forEach(
+    jobs,
+    async ({ job_id: id }) => {
+      const { new_job_id: next, warnings = [] } = await post<Job>(path`jobs/${id}/${verb}`);
+      if (next !== undefined && route.value.id === id) location.hash = link('jobs', next);
+      return { message: [message, ...warnings].join(' ') };
+    },
+    { noun: 'job', done, linkTo: () => link('jobs') },
+  );
+
+export function Resume({ jobs, on }: Props) {
+  const run = runner(jobs, 'resume', 'resumed', 'The job resumes from its checkpoint, and keeps its finished steps.');
+  return <Action on={on} isForUsers label="Resume" run={run} />;
+}
+
+/** @param props.hasSavedNothing - true if the job is known to have neither steps nor a checkpoint */
+export function Restart({ jobs, on, hasSavedNothing = false }: Props & { readonly hasSavedNothing?: boolean }) {
+  const advice = !hasSavedNothing && jobs.some(canResume) ? ' To keep the finished work, resume it instead.' : '';
+  return (
+    <Action
+      on={on}
+      isForUsers
+      label="Restart"
+      asks={`A restarted job runs again from its start, as a new job, and repeats its finished steps.${advice} The chain of a finished job does not go on after it.`}
+      run={runner(jobs, 'restart', 'restarted', 'The job was restarted.')}
+    />
+  );
+}
+
+/** Offers each action that applies to all of the jobs. */
+export function JobActions({ jobs, on, hasSavedNothing = false }: Props & { readonly hasSavedNothing?: boolean }) {
+  return (
+    <>
+      {jobs.every(isActive) && (
+        <Action
+          on={on}
+          isForUsers
+          label="Pause"
+          run={runner(jobs, 'pause', 'told to pause', 'The job stops at its next pause point.')}
+        />
+      )}
+      {jobs.every(canResume) && !hasSavedNothing && <Resume jobs={jobs} on={on} />}
+      <Menu on={on}>
+        {jobs.every((job) => !isActive(job) && job.status !== 'resumed') && (
+          <Restart jobs={jobs} on={on} hasSavedNothing={hasSavedNothing} />
+        )}
+        {jobs.every((job) => isActive(job) || job.status === 'paused') && (
+          <Action
+            on={on}
+            isForUsers
+            label="Cancel"
+            isDangerous
+            asks="A cancelled job cannot be resumed."
+            run={runner(jobs, 'cancel', 'cancelled', 'The job is cancelled.')}
+          />
+        )}
+      </Menu>
+    </>
+  );
+}

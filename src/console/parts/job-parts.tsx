@@ -1,0 +1,39 @@
+/** Parts that the list of jobs and a job's page share. */
+import type { Job } from '../documents.ts';
+import { absolute, count, shortId } from '../format.ts';
+import { State } from './basics.tsx';
+
+export const labelOfJob = ({ job_id, task_name }: Job): string => `${task_name ?? 'job'} ${shortId(job_id)}`;
+
+const isWaiting = ({ status, waiting }: Job): boolean => status === 'running' && waiting != null;
+
+/** A job that waits has the status `running`, but no worker runs it. */
+export const JobState = ({ job }: { job: Job }) => <State of={isWaiting(job) ? 'waiting' : job.status} />;
+
+const WAITS = { call: 'Waits for a task', sleep: 'Sleeps', value: 'Waits for a value' };
+
+/** Says what a job waits for, or returns null if it does not wait. */
+export function waitText(job: Job): string | null {
+  if (!isWaiting(job) || job.waiting == null) return null;
+  const [first, ...others] = job.waiting.steps;
+  const time = first === undefined ? job.waiting.until : first.until;
+  const until =
+    time === null ? '' : `${first === undefined || first.kind === 'sleep' ? '' : ', at most'} until ${absolute(time)}`;
+  if (first === undefined) return `Snoozed${until}`;
+  const more = others.length === 0 ? '' : `, and in ${count(others.length)} more`;
+  return `${WAITS[first.kind]} in step "${first.name}"${until}${more}`;
+}
+
+export function Progress({ job: { progress, status }, note }: { job: Job; note?: string | null }) {
+  const { current, total, percentage, message } = progress ?? {};
+  const percent = status === 'completed' ? 100 : total === 0 ? null : percentage;
+  const amount =
+    typeof current === 'number' && typeof total === 'number' ? `${current}${total === 0 ? '' : ` of ${total}`}` : null;
+  const text = typeof message === 'string' ? message : '';
+  return (
+    <span class="progress">
+      {typeof percent === 'number' && <progress max={100} value={percent} aria-label="Progress" />}
+      <span class="quiet">{[note, !text.endsWith(` ${amount}`) && amount, text].filter(Boolean).join(' · ')}</span>
+    </span>
+  );
+}

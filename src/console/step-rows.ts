@@ -1,0 +1,77 @@
+/** Arranges a job's steps for its timeline. Steps that older workers have recorded lack their kind, start and parent. */
+import type { Job } from './documents.ts';
+
+type Step = Job['steps'][number];
+
+export interface StepRow {
+  readonly step: Step;
+  /** The step around it, if that is still on record. */
+  readonly parent: StepRow | undefined;
+  readonly depth: number;
+  readonly state: Step['state'] | 'waiting';
+  readonly isWait: boolean;
+  readonly startMs: number | null;
+  /** For an open step, the time so far. */
+  readonly seconds: number | null;
+}
+
+export interface Timeline {
+  /** Each step is followed by the steps inside it. */
+  readonly rows: readonly StepRow[];
+  /** The bounds of the bars. They are not finite if no step has a start. */
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+export function timelineOf(
+  { steps, status, waiting }: Pick<Job, 'steps' | 'status' | 'waiting'>,
+  nowMs: number,
+): Timeline {
+  const names = new Set(steps.map(({ name }) => name));
+  const inside = new Map<string | undefined, Step[]>();
+  for (const step of steps) {
+    const parent = step.parent !== undefined && names.has(step.parent) ? step.parent : undefined;
+    inside.set(parent, [...(inside.get(parent) ?? []), step]);
+  }
+  // The records of a failed or resumed job no longer change, so their open steps have no end.
+  const isLive = status !== 'failed' && status !== 'resumed';
+  const rows: StepRow[] = [];
+  const added = new Set<Step>();
+  const add = (step: Step, parent?: StepRow): void => {
+    if (added.has(step)) return;
+    added.add(step);
+    const isWait = step.kind !== undefined || step.task_id !== undefined;
+    const isOpen = step.state === 'running';
+    const startMs = Date.parse(step.started_at ?? '') || null;
+    const soFar = isLive && startMs !== null ? Math.max(0, nowMs - startMs) / 1000 : null;
+    const row: StepRow = {
+      ...{ step, parent, isWait, startMs, depth: parent === undefined ? 0 : parent.depth + 1 },
+      state: !isOpen ? step.state : !isLive ? 'interrupted' : isWait || waiting != null ? 'waiting' : 'running',
+      seconds: isOpen ? soFar : step.duration,
+    };
+    rows.push(row);
+    for (const inner of inside.get(step.name) ?? []) add(inner, row);
+  };
+  // After a deploy, two steps can each name the other as its parent, and are then not reached from the top.
+  for (const step of [...(inside.get(undefined) ?? []), ...steps]) add(step);
+  const spans = rows.flatMap(({ startMs, seconds }) =>
+    startMs === null ? [] : [startMs, startMs + (seconds ?? 0) * 1000],
+  );
+  return { rows, fromMs: Math.min(...spans), toMs: Math.max(...spans) };
+}
+
+/**
+ * Returns about `size` rows, in their order: the steps at which the job has failed or stands, then the latest ones, each
+ * with the steps around it.
+ */
+export function shortened(rows: readonly StepRow[], size: number, status: Job['status']): StepRow[] {
+  // A job that goes on has caught the errors of its failed steps.
+  const rank = ({ state }: StepRow): number =>
+    state === 'completed' ? 2 : Number((state === 'failed') !== (status === 'failed'));
+  const kept = new Set<StepRow>();
+  for (const row of rows.toReversed().toSorted((a, b) => rank(a) - rank(b))) {
+    if (kept.size >= size) break;
+    for (let each: StepRow | undefined = row; each !== undefined; each = each.parent) kept.add(each);
+  }
+  return rows.filter((row) => kept.has(row));
+}

@@ -1,0 +1,118 @@
+/** A job's page: where the job stands, its steps, and then its details. Cards without content are left out. */
+import { path, useApi } from '../api.ts';
+import type { Api, Job } from '../documents.ts';
+import { absolute, duration, formatValue } from '../format.ts';
+import { Card, Code, DetailList, Loaded, Page, RelativeTime } from '../parts/basics.tsx';
+import { canResume, JobActions } from '../parts/job-actions.tsx';
+import { JobState, labelOfJob, Progress, waitText } from '../parts/job-parts.tsx';
+import { JobSteps } from '../parts/job-steps.tsx';
+import { Scope } from '../parts/scope.tsx';
+import { isEmpty } from '../parts/task-link.tsx';
+import { link, type Route } from '../route.ts';
+
+const LIVE_MS = 1000;
+const ARGUMENTS_EVERY_MS = 60_000;
+const MAX_LOG_LINES = 200;
+
+export function JobView({ id }: Route) {
+  const resource = useApi<Job>(path`jobs/${id}`, LIVE_MS);
+  const job = resource.data;
+  const given = useApi<Api<'ArgumentsDocument'>>(path`jobs/${id}/arguments`, ARGUMENTS_EVERY_MS, job?.status).data;
+  const checkpoint = useApi<Api<'CheckpointDocument'>>(path`jobs/${id}/checkpoint`, 3 * LIVE_MS, job?.status);
+  const log = useApi<Api<'LogDocument'>>(`${path`jobs/${id}/logs`}?tail=${MAX_LOG_LINES + 1}`, 2 * LIVE_MS);
+  if (job === undefined)
+    return (
+      <Page title="Job">
+        <div class="card">
+          <Loaded from={resource}>{() => null}</Loaded>
+        </div>
+      </Page>
+    );
+  const saved = checkpoint.data?.data ?? null;
+  const hasSavedNothing = job.status === 'failed' && job.steps.length === 0 && saved === null;
+  const lines = log.data?.logs ?? [];
+  return (
+    <Page
+      title={job.task_name ?? 'Job'}
+      status={
+        <>
+          <JobState job={job} /> {durationOf(job)} <Scope of={job.scope} />
+        </>
+      }
+      actions={<JobActions jobs={[job]} on={labelOfJob(job)} hasSavedNothing={hasSavedNothing} />}
+    >
+      {job.error && (
+        <p class="explanation">
+          <code class="bad">{`${job.error.type}: ${job.error.message}`}</code>
+        </p>
+      )}
+      <Explanation job={job} hasSavedNothing={hasSavedNothing && checkpoint.data !== undefined} />
+      <JobSteps key={id} job={job} />
+      <Card title="Details">
+        <DetailList
+          items={{
+            Id: <code>{id}</code>,
+            Arguments: argumentText(given?.args),
+            Keywords: argumentText(given?.kwargs),
+            Progress: job.progress && <Progress job={job} />,
+            Owner: job.user_id,
+            Worker: job.worker,
+            Created: job.created_at && <RelativeTime time={job.created_at} />,
+            Resumes: jobLink(job.resumed_from),
+            Result: job.result === null ? null : <code>{formatValue(job.result)}</code>,
+          }}
+        />
+      </Card>
+      {(saved !== null || checkpoint.error?.status === 409) && (
+        <Card title="Checkpoint" aside={checkpoint.data?.saved_at && <RelativeTime time={checkpoint.data.saved_at} />}>
+          <Loaded from={checkpoint}>{({ data }) => <Code>{formatValue(data)}</Code>}</Loaded>
+        </Card>
+      )}
+      {(lines.length > 0 || log.error !== undefined) && (
+        <Card
+          title="Log"
+          aside={lines.length > MAX_LOG_LINES && <span class="quiet">only the last {MAX_LOG_LINES} lines</span>}
+        >
+          <Loaded from={log}>{({ logs }) => <Code>{logs.slice(-MAX_LOG_LINES).map(lineText).join('\n')}</Code>}</Loaded>
+        </Card>
+      )}
+      {job.error?.traceback && (
+        <Card title="Traceback">
+          <Code>{job.error.traceback}</Code>
+        </Card>
+      )}
+    </Page>
+  );
+}
+
+/** Says what the job waits for, or how it goes on. */
+function Explanation({ job, hasSavedNothing }: { job: Job; hasSavedNothing: boolean }) {
+  const { status, steps, resumed_as, restarted_as, pause_requested, eta } = job;
+  const wait = waitText(job);
+  const advice = hasSavedNothing
+    ? 'It has saved no steps and no checkpoint, so it can only be restarted.'
+    : steps.length > 0 && 'Resume it to keep its finished steps. A restart repeats them.';
+  const sentences = [
+    wait !== null && `${wait}.`,
+    status === 'scheduled' && eta !== null && `It starts at ${absolute(eta)}.`,
+    pause_requested && 'It stops at its next pause point.',
+    canResume(job) && advice,
+    resumed_as !== null && <>It was resumed as {jobLink(resumed_as)}.</>,
+    restarted_as !== null && <>It was restarted as {jobLink(restarted_as)}.</>,
+  ].filter(Boolean);
+  return sentences.length === 0 ? null : <p class="explanation">{sentences.map((each) => [each, ' '])}</p>;
+}
+
+function durationOf({ status, started_at, completed_at }: Job): string | null {
+  if (started_at === null) return null;
+  const since = (endMs: number): string => duration(Math.max(0, endMs - Date.parse(started_at)) / 1000);
+  if (completed_at !== null) return `after ${since(Date.parse(completed_at))}`;
+  return status === 'running' ? `started ${since(Date.now())} ago` : null;
+}
+
+const jobLink = (id: string | null) => (id === null ? null : <a href={link('jobs', id)}>{id}</a>);
+
+const argumentText = (text: string | null | undefined) => (text == null || isEmpty(text) ? null : <code>{text}</code>);
+
+const lineText = ({ timestamp, level, message }: Api<'LogDocument'>['logs'][number]): string =>
+  [timestamp && absolute(timestamp), level, message].filter(Boolean).join('  ');
