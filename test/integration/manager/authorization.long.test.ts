@@ -25,6 +25,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   getJob: 'owner',
   getJobStatus: 'owner',
   getJobLogs: 'owner',
+  getJobArguments: 'owner',
   getJobCheckpoint: 'owner',
   streamJob: 'owner',
   pauseJob: 'owner',
