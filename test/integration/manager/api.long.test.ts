@@ -440,6 +440,7 @@ test('/openapi.json is an OpenAPI 3.1 document that lists every route', async ()
         '/{id}/resume',
         '/{id}/restart',
         '/{id}/cancel',
+        '/{id}/arguments',
         '/{id}/checkpoint',
         '/{id}/logs',
         '/{id}/events',
