@@ -20,16 +20,7 @@ export type Whereabouts = Api<'WhereaboutsDocument'>;
 export type Queue = Api<'QueueList'>['queues'][number];
 export type Limit = Api<'Limit'>;
 export type Worker = Api<'Worker'>;
-type WaitKind = 'call' | 'sleep' | 'value';
-export type Job = Omit<Api<'JobDocument'>, 'steps'> & {
-  steps: (Api<'JobDocument'>['steps'][number] & {
-    kind?: WaitKind;
-    started_at?: string;
-    parent?: string;
-    until?: string;
-  })[];
-  waiting?: { steps: { name: string; kind: WaitKind; until: string | null }[]; until: string | null } | null;
-};
+export type Job = Api<'JobDocument'>;
 export type DeadLetter = Api<'Letter'>;
 export type Setting = Api<'SettingReference'>['settings'][number];
 export type Schedule = Api<'ScheduleList'>['schedules'][number];

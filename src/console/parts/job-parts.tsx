@@ -1,6 +1,6 @@
 /** Parts that the list of jobs and a job's page share. */
 import type { Job } from '../documents.ts';
-import { absolute, count, shortId } from '../format.ts';
+import { absolute, shortId } from '../format.ts';
 import { State } from './basics.tsx';
 
 export const labelOfJob = ({ job_id, task_name }: Job): string => `${task_name ?? 'job'} ${shortId(job_id)}`;
@@ -16,11 +16,11 @@ const WAITS = { call: 'Waits for a task', sleep: 'Sleeps', value: 'Waits for a v
 export function waitText(job: Job): string | null {
   if (!isWaiting(job) || job.waiting == null) return null;
   const [first, ...others] = job.waiting.steps;
-  const time = first === undefined ? job.waiting.until : first.until;
+  const { until: due } = job.waiting;
+  if (first === undefined) return `Waits to run again${due === null ? '' : ` at ${absolute(due)}`}`;
   const until =
-    time === null ? '' : `${first === undefined || first.kind === 'sleep' ? '' : ', at most'} until ${absolute(time)}`;
-  if (first === undefined) return `Snoozed${until}`;
-  const more = others.length === 0 ? '' : `, and in ${count(others.length)} more`;
+    first.until === null ? '' : `${first.kind === 'sleep' ? '' : ', at most'} until ${absolute(first.until)}`;
+  const more = others.length === 0 ? '' : `. ${others.length === 1 ? 'Another step waits' : 'Other steps wait'} too`;
   return `${WAITS[first.kind]} in step "${first.name}"${until}${more}`;
 }
 

@@ -16,6 +16,9 @@ export function JobSteps({ job }: { job: Job }) {
   const { rows, fromMs, toMs } = timelineOf(job, Date.now());
   if (rows.length === 0) return null;
   const shown = showsAll ? rows : shortened(rows, FIRST_ROWS, job.status);
+  // An error is shown at the step that threw it, and not again at each step around that one.
+  const isPassedOn = (row: StepRow): boolean =>
+    shown.some(({ parent, step }) => parent === row && step.error === row.step.error);
   const hasBars = Number.isFinite(fromMs);
   const share = (ms: number): string => `${(100 * ms) / (toMs - fromMs || 1)}%`;
   const hasDay = new Date(fromMs).toDateString() !== new Date().toDateString();
@@ -55,7 +58,7 @@ export function JobSteps({ job }: { job: Job }) {
                   <td>
                     <div class={depth > 0 ? 'nested' : undefined} style={{ '--depth': Math.min(depth, MAX_INDENTS) }}>
                       <strong>{step.name}</strong> <Remarks row={row} />
-                      {step.error !== null && <code class="bad">{step.error}</code>}
+                      {step.error !== null && !isPassedOn(row) && <code class="bad">{step.error}</code>}
                     </div>
                   </td>
                   <td>

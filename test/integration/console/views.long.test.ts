@@ -302,6 +302,10 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     const [child] = (await app.control.listWaiting({ queue: 'packing' })).tasks;
     await operator.open(`jobs/${id}`);
     expect(await operator.row('Steps', 'pack').locator('a').getAttribute('href')).toBe(`#/tasks/${child?.id}`);
+    await operator.sees('waiting', page.locator('.page-status'));
+    await operator.row('Steps', 'pack').locator('.bar.waits').waitFor();
+    await operator.open('jobs');
+    await operator.sees('Waits for a task in step "pack"', operator.row('Jobs', 'order'));
     await api.manager.cancelJob(id);
   });
 
@@ -315,6 +319,7 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     const box = await operator.row('Steps', /^mail/u).boundingBox();
     expect((box?.y ?? Infinity) + (box?.height ?? 0)).toBeLessThan(page.viewportSize()?.height ?? 0);
     expect(await page.locator('.card h2').allInnerTexts()).toEqual(['Steps', 'Details', 'Traceback']);
+    expect(await operator.row('Steps', /^mail/u).locator('.nested').count()).toBe(1);
     await operator.inspect();
     await operator.button('Show all').click();
     await eventually(() => operator.table('Steps').locator('tbody tr').count(), 43);

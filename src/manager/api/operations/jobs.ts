@@ -2,7 +2,14 @@
 import { z } from 'zod';
 import { ForbiddenError } from '../../../errors.ts';
 import { locationOf, principalOf } from '../context.ts';
-import { ArgumentsDocument, CheckpointDocument, JobDocument, JobListDocument, LogDocument, SentValueDocument } from '../documents.ts';
+import {
+  ArgumentsDocument,
+  CheckpointDocument,
+  JobDocument,
+  JobListDocument,
+  LogDocument,
+  SentValueDocument,
+} from '../documents.ts';
 import { findClaim, storeKey, REPLAYED } from '../idempotency.ts';
 import { read } from '../input.ts';
 import { seesAll } from '../principal.ts';
