@@ -90,8 +90,8 @@ export function JobSteps({ job }: { job: Job }) {
 function Remarks({ row: { step, state } }: { row: StepRow }) {
   const { kind, until, attempts, task_id: child } = step;
   const deadline = state === 'waiting' && until != null && `until ${absolute(until)}`;
-  const wait = [kind !== 'call' && kind, deadline].filter(Boolean).join(' ');
-  const remarks = [wait, attempts > 1 && `${count(attempts)} attempts`].filter(Boolean).join(' · ');
+  const wait = kind === 'value' ? 'wait for a value' : kind === 'sleep' && 'sleep';
+  const remarks = [wait, deadline, attempts > 1 && `${count(attempts)} attempts`].filter(Boolean).join(' · ');
   return (
     <>
       {child !== undefined && <ChildLink id={child} />} <span class="quiet">{remarks}</span>

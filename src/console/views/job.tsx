@@ -87,12 +87,15 @@ export function JobView({ id }: Route) {
 
 /** Says what the job waits for, or how it goes on. */
 function Explanation({ job, hasSavedNothing }: { job: Job; hasSavedNothing: boolean }) {
-  const { status, steps, resumed_as, restarted_as, pause_requested, eta } = job;
+  const { status, steps, resumed_as, restarted_as, pause_requested, eta, error } = job;
   const wait = waitText(job);
   const advice = hasSavedNothing
     ? 'It has saved no steps and no checkpoint, so it can only be restarted.'
     : steps.length > 0 && 'Resume it to keep its finished steps. A restart repeats them.';
+  // The innermost step with the job's error has started last. Other failed steps may have been caught.
+  const failed = error && steps.findLast((step) => step.error === `${error.type}: ${error.message}`);
   const sentences = [
+    failed && `It failed in step "${failed.name}".`,
     wait !== null && `${wait}.`,
     status === 'scheduled' && eta !== null && `It starts at ${absolute(eta)}.`,
     pause_requested && 'It stops at its next pause point.',

@@ -316,6 +316,7 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     await operator.button('Resume').waitFor();
     await operator.follow('Open the job');
     await operator.sees("{'password': '********'}");
+    await operator.sees('It failed in step "mail".');
     const box = await operator.row('Steps', /^mail/u).boundingBox();
     expect((box?.y ?? Infinity) + (box?.height ?? 0)).toBeLessThan(page.viewportSize()?.height ?? 0);
     expect(await page.locator('.card h2').allInnerTexts()).toEqual(['Steps', 'Details', 'Traceback']);
