@@ -3,6 +3,7 @@
  *
  * Usage, after a build: node scripts/bench/job-size.mjs redis://127.0.0.1:6379/9 [--jobs 40] [--bytes 1000,20000,200000]
  * The database must be empty, and is flushed afterward. Jobs run in batches of 40, so that many large ones fit.
+ * The last lines are for jobs with short arguments (docs/run/redis.md). They need a server that nothing else uses.
  */
 import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
@@ -10,6 +11,7 @@ import { Celeriac, JobManager } from '../../dist/index.js';
 import { startTestWorker } from '../../dist/testing/index.js';
 
 const BATCH_SIZE = 40;
+const SHORT_JOBS = 2000;
 const WORDS = 'attribute profile report cycle version amount customer address currency missing duplicate range'.split(
   ' ',
 );
@@ -40,6 +42,11 @@ function makeApp() {
   app.task('size.rows', { bind: true, job: true }, (task, /** @type {object[]} */ rows) =>
     task.processWithCheckpoints(rows, () => undefined, { every: 100 }),
   );
+  app.task('size.plain', { job: true }, (/** @type {number} */ id) => id);
+  app.task('size.steps', { bind: true, job: true }, async (task, /** @type {number} */ id) => {
+    for (const name of ['load', 'calculate', 'save']) await task.step(name, () => task.log.info(`${name} order ${id}`));
+    return id;
+  });
   return app;
 }
 
@@ -48,6 +55,30 @@ async function bytesInUse() {
   const reads = redis.pipeline();
   for (const key of await redis.keys('*')) reads.memory('USAGE', key, 'SAMPLES', 0);
   return ((await reads.exec()) ?? []).reduce((sum, [, bytes]) => sum + Number(bytes), 0);
+}
+
+/** Returns the memory of the server's data. Unlike MEMORY USAGE, it includes the tables of keys and expiry times. */
+async function serverBytes() {
+  const info = await redis.info('memory');
+  const field = (/** @type {string} */ name) => Number(new RegExp(`^${name}:(\\d+)`, 'mu').exec(info)?.[1]);
+  return field('used_memory') - field('mem_clients_normal');
+}
+
+/** Returns the bytes that a finished job with short arguments keeps beyond its result. @param {string} name */
+async function bytesOfShortJob(name) {
+  const worker = await startTestWorker(makeApp(), { concurrency: 4 });
+  for (let made = 0; made < SHORT_JOBS; made += BATCH_SIZE) {
+    const batch = Array.from({ length: BATCH_SIZE }, async (_, i) => {
+      const id = await manager.createJob(name, { args: [made + i], userId: `user-${i}` });
+      await app.asyncResult(id).get({ timeout: 60 });
+    });
+    await Promise.all(batch);
+  }
+  await worker.stop();
+  await redis.del(await redis.keys('celery-task-meta-*'));
+  const used = await serverBytes();
+  await redis.flushdb();
+  return (used - (await serverBytes())) / SHORT_JOBS;
 }
 
 const app = makeApp();
@@ -76,6 +107,8 @@ try {
     );
     await redis.flushdb();
   }
+  for (const [name, what] of Object.entries({ 'size.plain': 'alone', 'size.steps': 'with three steps and log lines' }))
+    console.log(`short arguments, ${what}: ${((await bytesOfShortJob(name)) / 1000).toFixed(1)} kB beyond its result`);
 } finally {
   await manager.close();
   await app.close();
