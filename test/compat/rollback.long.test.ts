@@ -102,6 +102,7 @@ class Deployment {
       ]);
       const create = async (name: string): Promise<unknown> =>
         (ids[name] = (await deployment.ask('/jobs', { task_name: name })).job_id);
+      await create('waited');
       await deployment.reaches(await create('finishes'), 'completed');
       await deployment.reaches(await create('fails'), 'failed');
       await create('pauses');
@@ -110,6 +111,7 @@ class Deployment {
       );
       await deployment.ask(`/jobs/${String(ids['pauses'])}/pause`, {});
       await deployment.reaches(ids['pauses'], 'paused');
+      await deployment.reaches(ids['waited'], 'completed');
       await create('calls');
       await until('it waits', async () => (await deployment.redis.command('ZCARD', 'celeriac:parked:celery')) === 1);
       expect(await worker.stop()).toBe(0);
@@ -126,6 +128,7 @@ class Deployment {
 
     test('shows the jobs that have ended, and the history', async () => {
       expect(await deployment.ask(`/jobs/${String(ids['finishes'])}`)).toMatchObject({ result: 'done' });
+      expect(await deployment.ask(`/jobs/${String(ids['waited'])}`)).toMatchObject({ status: 'completed', result: 42 });
       expect(await deployment.ask('/jobs')).toMatchObject({ total: Object.keys(ids).length });
       expect(JSON.stringify(await deployment.ask(`/history/tasks/${String(ids['fails'])}`))).toContain('not yet');
       await deployment.ask('/cluster/warnings');
