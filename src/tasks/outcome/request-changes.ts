@@ -3,53 +3,51 @@
  * Celery reads these from the request after the run (app/trace.py and Task.signature_from_request, 5.7.0). Here they
  * reach the worker in the outcome, so they have the same effect in every pool.
  */
-import { isDeepStrictEqual } from 'node:util';
 import { EncodeError } from '../../errors.ts';
 import { forwarded, loadsCall } from '../../protocol/forwarding.ts';
 import { loadPickle } from '../../protocol/pickle/read.ts';
 import { dumpPickle } from '../../protocol/pickle/write.ts';
 import { dumps } from '../../protocol/serializers/json.ts';
 import { readTaskBody, type TaskEmbed } from '../../protocol/task-message.ts';
+import { watchChanges } from '../../util/values/change-watch.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
-import { isPlainObject } from '../../util/values/objects.ts';
 import type { RunOutcome } from './outcome.ts';
 import type { TaskRequest } from './request.ts';
 import type { TaskLogger } from './task-logger.ts';
 
 const LINKS = ['chain', 'callbacks', 'errbacks', 'chord'] as const;
 
-type Watched = Pick<TaskRequest, (typeof LINKS)[number] | 'headers'>;
+type Field = (typeof LINKS)[number] | 'headers';
 
 export interface RequestChanges {
   readonly embed: Partial<TaskEmbed>;
   readonly headers: Record<string, unknown> | undefined;
 }
 
-/** The state of a request that has no entry in `originals`, as that of most tasks. */
-const EMPTY: Watched = { chain: null, callbacks: null, errbacks: null, chord: null, headers: {} };
-
-/** Bounds the recursion of `copyOf`. Changes that are nested deeper are not found. */
-const MAX_DEPTH = 100;
-
-const originals = new WeakMap<TaskRequest, Watched>();
+/** For each field that was not empty, the test of whether it has changed. Most requests have no entry. */
+const watches = new WeakMap<TaskRequest, Partial<Record<Field, (current: unknown) => boolean>>>();
 
 /** Remembers the request as it is before any task code runs. */
 export function watchRequest(request: TaskRequest): void {
-  const { chain, callbacks, errbacks, chord, headers } = request;
-  if (!hasLinks(request) && isEmpty(headers)) return;
-  originals.set(request, copyOf({ chain, callbacks, errbacks, chord, headers }) as Watched);
+  if (!hasLinks(request) && isEmpty(request.headers)) return;
   // In pool async these are the worker's own lists, which must stay as they are if the run has no outcome.
-  Object.assign(request, {
-    chain: chain && [...chain],
-    callbacks: callbacks && [...callbacks],
-    errbacks: errbacks && [...errbacks],
-  });
+  request.chain &&= [...request.chain];
+  request.callbacks &&= [...request.callbacks];
+  request.errbacks &&= [...request.errbacks];
+  const watch: Partial<Record<Field, (current: unknown) => boolean>> = {};
+  for (const name of LINKS) if (request[name] !== null) watch[name] = watchChanges(request[name]);
+  if (!isEmpty(request.headers)) watch.headers = watchChanges(request.headers);
+  watches.set(request, watch);
 }
 
 /** Returns the names of the changed fields that hold other tasks. */
 export function changedLinks(request: TaskRequest): readonly (typeof LINKS)[number][] {
-  const original = originals.get(request) ?? EMPTY;
-  return LINKS.filter((name) => !isDeepStrictEqual(request[name], original[name]));
+  const watch = watches.get(request);
+  return LINKS.filter((name) => watch?.[name]?.(request[name]) ?? request[name] !== null);
+}
+
+function hasChangedHeaders(request: TaskRequest): boolean {
+  return watches.get(request)?.headers?.(request.headers) ?? !isEmpty(request.headers);
 }
 
 /**
@@ -61,10 +59,9 @@ export function withRequestChanges(
   outcome: RunOutcome,
 ): RunOutcome {
   const { request } = run;
-  if (outcome.kind !== 'retry' && !hasLinks(request) && !originals.has(request)) return outcome;
-  const original = originals.get(request) ?? EMPTY;
+  if (outcome.kind !== 'retry' && !hasLinks(request) && !watches.has(request)) return outcome;
   const links = changedLinks(request);
-  const hasNewHeaders = outcome.kind === 'retry' && !isDeepStrictEqual(request.headers, original.headers);
+  const hasNewHeaders = outcome.kind === 'retry' && hasChangedHeaders(request);
   if (links.length === 0 && !hasNewHeaders) return outcome;
   try {
     // oxlint-disable-next-line typescript/prefer-nullish-coalescing -- as in Celery, any falsy value stands for none
@@ -112,15 +109,4 @@ function hasLinks({ chain, callbacks, errbacks, chord }: TaskRequest): boolean {
 function isEmpty(object: object): boolean {
   for (const _ in object) return false;
   return true;
-}
-
-/** Copies lists and plain objects, and shares all other values. `copies` keeps the aliases and cycles of YAML and pickle. */
-function copyOf(value: unknown, copies = new Map<unknown, unknown>(), depth = 0): unknown {
-  if ((!Array.isArray(value) && !isPlainObject(value)) || depth > MAX_DEPTH) return value;
-  const known = copies.get(value);
-  if (known !== undefined) return known;
-  const copy = (Array.isArray(value) ? [...(value as unknown[])] : { ...value }) as Record<string, unknown>;
-  copies.set(value, copy);
-  for (const key of Object.keys(copy)) copy[key] = copyOf(copy[key], copies, depth + 1);
-  return copy;
 }
