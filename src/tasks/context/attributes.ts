@@ -5,8 +5,7 @@
  * Differs from Celery: an assigned value lasts for the run, and not for all later runs in the process.
  */
 import type { Config } from '../../config/config.ts';
-import type { TaskOptions } from '../options/options.ts';
-import { withSettings } from '../options/with-settings.ts';
+import { withSettings, type OwnOptions } from './with-settings.ts';
 import type { ErrorKind } from '../outcome/failure.ts';
 
 /** The options that a running task can read, with `task_annotations` and the settings applied. */
@@ -76,7 +75,7 @@ const WITH_SETTINGS = [
 /** Adds the accessors to a class's prototype. Fields would cost every run, although few read any. */
 export function defineAttributes<Context extends TaskAttributes & { readonly app: unknown }>(
   prototype: Context,
-  optionsOf: (context: Context) => TaskOptions,
+  optionsOf: (context: Context) => OwnOptions & Partial<Record<Name, unknown>>,
 ): void {
   const configOf = ({ app }: Context): Config => (app as { readonly config: Config }).config;
   const define = (name: Name, read: (context: Context) => unknown): void => {

@@ -9,7 +9,7 @@ import { ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { acceptSet, contentTypeOf, isAccepted } from '../../protocol/serializers/serializers.ts';
 import { annotated, misspelledAnnotations } from '../../tasks/annotations.ts';
-import { withSettings } from '../../tasks/options/with-settings.ts';
+import { withSettings } from '../../tasks/context/with-settings.ts';
 import { parseMemory } from '../../tasks/options/resource-limits.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import type { TaskRegistry } from '../../tasks/registry.ts';

@@ -1,6 +1,5 @@
 /** Resolves the task options whose default is a setting. Counterpart: `from_config` of Task in celery/app/task.py, 5.7.0. */
 import type { Config } from '../../config/config.ts';
-import type { TaskOptions } from './options.ts';
 
 export interface OptionsWithSettings {
   readonly acksLate: boolean;
@@ -12,7 +11,10 @@ export interface OptionsWithSettings {
   readonly trackStarted: boolean;
 }
 
-export function withSettings(options: TaskOptions, config: Config): OptionsWithSettings {
+/** The part of a task's options that `withSettings` reads. */
+export type OwnOptions = Partial<OptionsWithSettings> & { readonly job?: boolean };
+
+export function withSettings(options: OwnOptions, config: Config): OptionsWithSettings {
   return {
     acksLate: options.acksLate ?? (options.job === true || config.taskAcksLate),
     timeLimit: options.timeLimit ?? config.taskTimeLimit,
