@@ -7,6 +7,7 @@ import { assertResultSerializer } from '../../backend/meta-codec.ts';
 import type { Config } from '../../config/config.ts';
 import { ConfigError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
+import { isBuiltinTask } from '../../protocol/builtin-tasks.ts';
 import { acceptSet, contentTypeOf, isAccepted } from '../../protocol/serializers/serializers.ts';
 import { annotated, misspelledAnnotations } from '../../tasks/annotations.ts';
 import { withSettings } from '../../tasks/context/with-settings.ts';
@@ -71,7 +72,7 @@ export function compileTaskTypes(
 function hintAtUnusedBackoff(types: ReadonlyMap<string, TaskType>, logger: Logger): void {
   const names = [...types].flatMap(([name, { definition }]) => {
     const { retryBackoff, autoretryFor } = definition.options;
-    return Boolean(retryBackoff) && autoretryFor.length === 0 && !name.startsWith('celery.') ? [`"${name}"`] : [];
+    return Boolean(retryBackoff) && autoretryFor.length === 0 && !isBuiltinTask(name) ? [`"${name}"`] : [];
   });
   if (names.length === 0) return;
   logger.warn(
