@@ -44,7 +44,8 @@ export function RerunSelected(props: { tasks: readonly Pick<Task, 'id' | 'state'
   const run = async (): Promise<Outcome> => {
     // The manager leaves out a task whose sender runs again, but only if it sees both in one request.
     const isSplit = allLost.length > LOST_PER_REQUEST;
-    const { refused = [] } = isSplit ? await preview<ActionResult>('history/rerun', { ...checked, dry_run: true }) : {};
+    const dryRun = isSplit ? await preview<ActionResult>('history/rerun', { ...checked, dry_run: true }) : undefined;
+    const refused = (dryRun?.refused ?? []).filter(({ reason }) => reason.includes(' cannot run again with others: '));
     const isLeft = (id: string): boolean => !refused.some((each) => each.id === id);
     const lost = allLost.filter(isLeft);
     const first = [...allFailed.filter(isLeft), ...lost.slice(0, LOST_PER_REQUEST)];

@@ -8,7 +8,8 @@ import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { until } from '../../../support/until.ts';
 
 const server = useRedis();
-const LEFT_OUT = expect.stringContaining('the task that sent it runs again');
+/** The console recognizes this refusal by its beginning. */
+const LEFT_OUT = expect.stringContaining(' cannot run again with others: the task that sent it runs again');
 
 async function shop() {
   const url = server.freshDb();
