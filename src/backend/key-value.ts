@@ -48,6 +48,47 @@ export interface KeyValue extends ProgressValues {
    * else the milliseconds to wait before trying again.
    */
   takeTurn(key: string, limit: number, perSeconds: number): Promise<number>;
+  /** Returns a view of the store that makes one attempt, for a caller that decides about retries itself. @internal */
+  withoutRetries?(): KeyValue;
+}
+
+export const KEY_VALUE_METHODS = [
+  'get',
+  'set',
+  'setWithFields',
+  'progress',
+  'getFields',
+  'delete',
+  'getMany',
+  'append',
+  'takeTurn',
+] as const satisfies readonly (keyof KeyValue)[];
+
+export type KeyValueMethod = (typeof KEY_VALUE_METHODS)[number];
+
+type Methods = Record<KeyValueMethod, (...args: unknown[]) => Promise<unknown>>;
+
+/** Returns a store that passes each operation to `call`. */
+export function keyValueOf(call: (method: KeyValueMethod, args: unknown[]) => Promise<unknown>): KeyValue {
+  const store: Partial<Methods> = {};
+  for (const method of KEY_VALUE_METHODS) store[method] = (...args) => call(method, args);
+  return store as KeyValue;
+}
+
+/** Calls a method of a store by its name. */
+export function callKeyValue(store: KeyValue, method: KeyValueMethod, args: readonly unknown[]): Promise<unknown> {
+  if (method === 'progress' && store.progress === undefined) return Promise.reject(noStore());
+  return (store as unknown as Methods)[method](...args);
+}
+
+/** Returns a view of a store in which `around` decides when an operation runs. */
+export function forwardingKeyValue(
+  store: KeyValue,
+  around: (operation: () => Promise<unknown>) => Promise<unknown>,
+): KeyValue {
+  // Its lack of `progress` tells callers that there is no Redis, or that the store is a released program's own.
+  if (store.progress === undefined) return store;
+  return keyValueOf((method, args) => around(() => callKeyValue(store, method, args)));
 }
 
 /** In-memory implementation, for tasks that are called directly and for tests. */

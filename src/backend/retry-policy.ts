@@ -55,6 +55,9 @@ export function unlimitedRetries(maxMs = SETTINGS.result_backend_max_sleep_betwe
   return exponential(Infinity, SETTINGS.result_backend_base_sleep_between_retries_ms.default, maxMs, Math.random);
 }
 
+/** One attempt, which waits for as long as the Redis client keeps its command. */
+export const NO_RETRIES: RetryPolicy = { maxRetries: 0, pauseMs: () => 0, maxOutageMs: Infinity };
+
 function transportMaxRetries(config: Config): number {
   const option = config.resultBackendTransportOptions['retry_policy'] as { readonly max_retries?: unknown } | undefined;
   if (option?.max_retries === null) return Infinity;

@@ -1,5 +1,6 @@
 /** The retry loop of all result backends. Each backend supplies the classification of its errors. */
 import { BackendError } from '../errors.ts';
+import { isOutage } from '../redis/base/classify-error.ts';
 import { pause } from '../util/async/sleep.ts';
 import type { RetryPolicy } from './retry-policy.ts';
 
@@ -27,13 +28,24 @@ export async function runWithRetries<T>(what: string, options: RetryOptions, ope
       const failure = classify(cause);
       if (failure === null) throw cause;
       const { reason, isRetryable } = failure;
+      if (!isRetryable && isOutage(cause)) throw outageError(`${what}: ${reason}`, cause);
       if (!isRetryable) throw new BackendError(`${what}: ${reason}`, { cause });
-      if (attempts > retry.maxRetries)
-        throw new BackendError(`${what}: ${retriesExhausted(attempts, reason)}`, { cause });
+      if (attempts > retry.maxRetries) throw outageError(`${what}: ${retriesExhausted(attempts, reason)}`, cause);
       onRetry?.(attempts, reason);
       await pause(retry.pauseMs(attempts), signal);
     }
   }
+}
+
+const OUTAGE = Symbol.for('celeriac.outage');
+
+/** Returns the error of an operation that would succeed if the server were available. */
+export function outageError(message: string, cause?: unknown): BackendError {
+  return Object.defineProperty(new BackendError(message, { cause }), OUTAGE, { value: true });
+}
+
+export function isBackendOutage(error: unknown): boolean {
+  return isOutage(error) || (error instanceof BackendError && OUTAGE in error);
 }
 
 export function retriesExhausted(attempts: number, reason: string): string {

@@ -432,7 +432,10 @@ export class Channel {
       // messages are fetched without a valid lease, so wake the fetcher, which would otherwise keep sleeping.
       onRenewedLate: () => this.#fetcher?.recheck(),
       onRenewal: (isFailing) => this.#leases.renewed(isFailing),
-      onLost: (fields) => this.#holds.lost(fields),
+      onLost: (fields) => {
+        this.#fetcher?.inFlight.markTakenOver(fields);
+        this.#holds.lost(fields);
+      },
     });
   }
 

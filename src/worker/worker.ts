@@ -29,6 +29,7 @@ import { onBackgroundError } from '../redis/base/background-errors.ts';
 import { Credit } from '../redis/memory/credit.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { ShutdownGuard } from './shutdown-guard.ts';
+import { RunFence } from './pool/base/run-fence.ts';
 import { workerRuntime } from './pool/base/runtime.ts';
 import { createPool } from './pool/create.ts';
 import { logCannotConnect } from './broker-loss.ts';
@@ -89,7 +90,7 @@ export class CoreWorker {
     const state = (this.state = new WorkerState(config));
     const broker = brokerSettings(config, 'read');
     const ports = { app, features, backend: () => this.#started.backend, events: () => this.#started.events };
-    const runtime = { ...workerRuntime(ports), stopping: this.#stopController.signal };
+    const runtime = { ...workerRuntime({ ...ports, fence: new RunFence(() => this.#started) }), stopping: this.#stopController.signal };
     const pool = createPool({ ...options, name: options.pool, config, logger, runtime, running: () => state.active });
     this.#setup = { app, options, state, broker, credit: Credit.of(config), runtime, pool, queueRoom, compose };
     this.#exitReport = new ExitReport(this.state.active, this.#logger);

@@ -5,6 +5,7 @@ import { clusterPrefixOf, type RedisPort } from '../../redis/base/port.ts';
 import { Outbox } from '../../redis/connection/outbox.ts';
 import type { FieldOptions, KeyValue } from '../key-value.ts';
 import { ANY_CALL, type ProgressAction, type ProgressAddress, type StoredProgress } from '../progress.ts';
+import { NO_RETRIES } from '../retry-policy.ts';
 import { type RetryContext, withRetries } from './retrying-reads.ts';
 import { APPEND_ONCE, PROGRESS, RESERVE_RATE } from './scripts.ts';
 
@@ -12,11 +13,16 @@ export class RedisKeyValue implements KeyValue {
   readonly #redis: RedisPort;
   readonly #outbox: Outbox;
   readonly #retryContext: RetryContext;
+  #withoutRetries: KeyValue | undefined;
 
   constructor(redis: RedisPort, retryContext: RetryContext) {
     this.#redis = redis;
     this.#outbox = new Outbox(redis);
     this.#retryContext = retryContext;
+  }
+
+  withoutRetries(): KeyValue {
+    return (this.#withoutRetries ??= new RedisKeyValue(this.#redis, { ...this.#retryContext, retry: NO_RETRIES }));
   }
 
   async get(key: string): Promise<string | null> {

@@ -79,6 +79,8 @@ const readProgress = reply.record({
 
 export const PROGRESS = defineScript({
   file: 'backend/redis/lua/progress.lua',
+  // After a longer outage, another worker may have taken over the task, and saved newer progress.
+  maxDelayMs: 3000,
   call: ({ key, hash, call, takesFront }: ProgressAddress, action: ProgressAction, unless: readonly string[] = []) => ({
     keys: [key, hash, ...unless],
     args: [call, takesFront === true ? '1' : '', action.kind, ...progressArguments(action)],

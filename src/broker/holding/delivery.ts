@@ -53,6 +53,8 @@ export class Delivery {
   leftAt: number | null = null;
   /** True if a wait list has handed out the message in a reply that was lost. It then returns to the front of that list. */
   hadTurn = false;
+  /** True once this process has learned that another one requeued the message. */
+  isTakenOver = false;
   /** The result of `ack`, once that was called. */
   acknowledged: Promise<boolean> | undefined;
   /** Set while Redis may record the message as unsorted. Deletes that record. */
@@ -229,6 +231,7 @@ export class Delivery {
    */
   supersede(): void {
     this.#holder = SUPERSEDED;
+    this.isTakenOver = true;
   }
 
   #settle(how: Settlement): void {

@@ -22,6 +22,13 @@ export class InFlight {
     return [...this.#deliveries].filter((delivery) => delivery.instance === instance).map(({ field }) => field);
   }
 
+  markTakenOver(fields: readonly string[]): void {
+    for (const field of fields) {
+      const delivery = this.#deliveries.get(field);
+      if (delivery !== undefined) delivery.isTakenOver = true;
+    }
+  }
+
   /** Adds a delivery. It supersedes an earlier one with the same field. */
   add(delivery: Delivery): void {
     this.#deliveries.get(delivery.field)?.supersede();

@@ -88,6 +88,8 @@ export class Membership {
   #decoding = '';
   /** When the process last rejoined, as a `performance.now()` value. */
   #rejoinedAt = -Infinity;
+  /** The former ids of this process, and whether other workers have requeued their messages. Null until that is known. */
+  readonly #former = new Map<string, boolean | null>();
 
   constructor(options: MembershipOptions) {
     this.#options = options;
@@ -210,6 +212,11 @@ export class Membership {
     await Promise.all(fields.map(([field, value]) => this.#setField(field, value)));
   }
 
+  /** Returns true for a former id whose messages other workers have requeued, and false if Redis has lost its data. */
+  wasRecovered(instance: string): boolean {
+    return this.#former.get(instance) === true;
+  }
+
   /** Returns the subset of `instances` that were declared dead although their process was still alive. */
   async falselyDeclaredDead(instances: readonly string[]): Promise<string[]> {
     const { redis, keys } = this.#options;
@@ -269,6 +276,7 @@ export class Membership {
   async #rejoin(): Promise<void> {
     const { redis, keys, logger, onRejoined } = this.#options;
     const answers = keys.answers(this.#instance);
+    this.#former.set(this.#instance, null);
     this.#instance = uuidv7();
     this.#leaseManager.confirm(0);
     logger.warn(
@@ -278,6 +286,9 @@ export class Membership {
     if (this.#state === 'left') return;
     this.#rejoinedAt = performance.now();
     try {
+      // Each lease schedules the deletion of this key, and recovery leaves that entry alone.
+      for (const [former, wasRecovered] of this.#former)
+        this.#former.set(former, wasRecovered ?? (await redis.command('ZSCORE', keys.expiry, keys.answers(former))) !== null);
       await this.#join();
       await SET_MEMBER_FIELD.run(redis, keys, answers, OUTLIVED, 1);
     } catch (error) {

@@ -13,6 +13,8 @@ export type RedisCommand = readonly [name: string, ...args: RedisArgument[]];
 export interface Script {
   readonly name: string;
   readonly lua: string;
+  /** A call that has waited for a connection for longer than this is rejected, instead of being sent or resent. */
+  readonly maxDelayMs?: number | undefined;
 }
 
 /**

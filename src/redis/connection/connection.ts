@@ -10,6 +10,7 @@ import { createHash } from 'node:crypto';
 import { Command } from 'ioredis';
 import { BrokerConnectionError, RedisReplyError } from '../../errors.ts';
 import { asError, isReplyError, replyError, replyCode } from '../base/errors.ts';
+import type { Perishable } from '../dialing/client.ts';
 import { RedisLink } from './link.ts';
 import { type RedisOptions } from '../base/options.ts';
 import { type RedisArgument, type RedisCommand, type RedisEvents, type RedisPort, type Script } from '../base/port.ts';
@@ -50,7 +51,7 @@ const guardedScripts = new WeakMap<Script, Script>();
  * drops that key from KEYS. The added code is on the first line, so line numbers in errors do not change.
  */
 function guarded(script: Script): Script {
-  const known = guardedScripts.get(script) ?? { name: script.name, lua: `table.remove(KEYS);${script.lua}` };
+  const known = guardedScripts.get(script) ?? { name: script.name, maxDelayMs: script.maxDelayMs, lua: `table.remove(KEYS);${script.lua}` };
   guardedScripts.set(script, known);
   return known;
 }
@@ -203,6 +204,7 @@ class RedisConnection implements RedisPort {
     // we do not have, and that takes longer than the rest of this method.
     command.args = call;
     command.stringifyArguments();
+    if (script.maxDelayMs !== undefined) (command as Perishable).sendByMs = performance.now() + script.maxDelayMs;
     // A Command refers to closures that V8 allocates in its old generation, so it lives until a full collection.
     // Unless its two arrays are emptied, so do the messages in its arguments and reply, and the socket's buffers.
     const release = (result: unknown): unknown => {

@@ -26,10 +26,10 @@ const MAX_PROBATION_MS = 5_000;
 
 export class Probation {
   /**
-   * The large command that may be causing disconnects, how many it has seen in a row, and how long the last connection
+   * The size of the large command that may be causing disconnects, how many it has seen in a row, and how long the last connection
    * lasted. Null if there is none.
    */
-  #suspect: { readonly command: unknown; readonly losses: number; readonly livedMs: number } | null = null;
+  #suspect: { readonly bytes: number; readonly losses: number; readonly livedMs: number } | null = null;
   #isRunning = false;
 
   /**
@@ -43,8 +43,9 @@ export class Probation {
       this.#suspect = null;
       return false;
     }
-    const losses = (this.#suspect?.command === command ? this.#suspect.losses : 0) + 1;
-    this.#suspect = { command, losses, livedMs };
+    // The size identifies a command also if its caller has sent it anew.
+    const losses = (this.#suspect?.bytes === bytes ? this.#suspect.losses : 0) + 1;
+    this.#suspect = { bytes, losses, livedMs };
     if (losses < MAX_LOSSES) return false;
     unanswered.shift();
     const size = (bytes / 1_000_000).toFixed(1);

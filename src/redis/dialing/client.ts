@@ -5,7 +5,8 @@
  */
 
 import { Socket } from 'node:net';
-import { AbstractConnector, Redis } from 'ioredis';
+import { AbstractConnector, Redis, type Command } from 'ioredis';
+import { BrokerConnectionError } from '../../errors.ts';
 import { asError, isCommandUnavailable } from '../base/errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
@@ -43,14 +44,18 @@ export const RECHECK_MS = 1_000;
 /** Time that the server gets to close its side of the socket before the socket is destroyed. */
 const END_TIMEOUT_MS = 2_000;
 
+/** A command that must not be sent after a time of `performance.now()`. */
+export type Perishable = Command & { sendByMs?: number };
+
 class Client extends Redis {
-  /**
-   * Marks each command as already traced. Otherwise, Sentry would create a trace for every command, which is one per
-   * second for each queue of an idle worker.
-   */
-  override sendCommand(...[command, stream]: Parameters<Redis['sendCommand']>): unknown {
+  /** ioredis also calls this after a reconnect, for the commands that it has kept. */
+  override sendCommand(command: Perishable, stream?: Parameters<Redis['sendCommand']>[1]): unknown {
+    // Otherwise, Sentry would create a trace for every command, which is one per second for each queue of an idle worker.
     command.isTraced = true;
-    return super.sendCommand(command, stream);
+    if (command.sendByMs === undefined || performance.now() <= command.sendByMs)
+      return super.sendCommand(command, stream);
+    command.reject(new BrokerConnectionError('the connection was down for too long to send the command'));
+    return command.promise;
   }
 
   /**

@@ -20,6 +20,7 @@ const forcedScripts = new WeakMap<Script, Script>();
 export function forced(script: Script): Script {
   const known = forcedScripts.get(script) ?? {
     name: script.name,
+    maxDelayMs: script.maxDelayMs,
     lua: readLua('redis/lua/force-script.lua') + script.lua,
   };
   forcedScripts.set(script, known);

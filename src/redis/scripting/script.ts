@@ -21,15 +21,18 @@ export interface ScriptDefinition<Input extends readonly unknown[], Output> {
   readonly reply: Reader<Output>;
   /** If true, strings in the reply are returned as Buffers, for data that may not be valid UTF-8. */
   readonly binary?: boolean;
+  readonly maxDelayMs?: number;
 }
 
 export class TypedScript<Input extends readonly unknown[], Output> implements Script {
   readonly name: string;
+  readonly maxDelayMs: number | undefined;
   readonly #definition: ScriptDefinition<Input, Output>;
   #lua: string | undefined;
 
   constructor(definition: ScriptDefinition<Input, Output>) {
     this.name = basename(definition.file, '.lua');
+    this.maxDelayMs = definition.maxDelayMs;
     this.#definition = definition;
   }
 

@@ -9,7 +9,7 @@ import { dumps, loads } from '../../protocol/serializers/json.ts';
 import type { Args } from '../arguments/binding.ts';
 import { changedLinks } from '../outcome/request-changes.ts';
 import { pendingRetry } from './asked-retry.ts';
-import type { TaskContext } from './context.ts';
+import { partsOf, type TaskContext } from './context.ts';
 import { scopedKey } from '../../protocol/scope.ts';
 import { headerConfigOf } from './passed-headers.ts';
 
@@ -53,7 +53,8 @@ export function cachedRun(
     const cacheKey = `celeriac:cache:${taskName}:${scopedKey(headerConfigOf(context.app), context.request.headers, filled)}`;
     let store: KeyValue | undefined;
     try {
-      store = await context.values();
+      // Not the run's own store, because the task need not wait for the end of an outage.
+      store = await partsOf(context).runtime.values();
       const cached = await store.get(cacheKey);
       if (cached !== null) return loads(cached);
     } catch (error) {

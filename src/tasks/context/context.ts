@@ -17,6 +17,7 @@ import { EXCEPTION_STATES } from '../../protocol/states.ts';
 import { describeError } from '../outcome/failure.ts';
 import { noteRetry } from './asked-retry.ts';
 import { defineAttributes, TaskAttributes } from './attributes.ts';
+import { Outages } from './outages.ts';
 import { readRetryOptions, requestRetry, snoozeError, type RetryOptions } from './request-retry.ts';
 import { type Ignore, type Retry, type SnoozeOptions } from '../outcome/predicates.ts';
 import { type TaskRequest } from '../outcome/request.ts';
@@ -40,9 +41,12 @@ export interface TaskRuntime<App = unknown> {
   /**
    * Stores a task state. As in Celery, this happens even with `ignoreResult`, because the task requested it explicitly.
    */
-  updateState(request: TaskRequest, taskId: string, state: string, meta: unknown): Promise<void>;
-  /** Returns the result backend's key-value store, which contains checkpoints and other job data. */
-  values(): KeyValue | Promise<KeyValue>;
+  updateState(request: TaskRequest, taskId: string, state: string, meta: unknown, run?: unknown): Promise<void>;
+  /**
+   * Returns the result backend's key-value store, which contains checkpoints and other job data.
+   * @param run - the pool's handle for the run that uses it. The store then makes one attempt for each operation.
+   */
+  values(run?: unknown): KeyValue | Promise<KeyValue>;
   /** Throws EncodeError when a value cannot be stored as the request's result. */
   assertStorable(request: TaskRequest, value: unknown): void;
   /** Sends a monitoring event. `fields` includes the task's `uuid`. */
@@ -104,6 +108,9 @@ export class CoreContext<App = unknown> extends TaskAttributes {
   readonly #runtime: TaskRuntime<App>;
   readonly #controller: AbortController;
   readonly #raw: string | undefined;
+  readonly #run: unknown;
+  #outages: Outages | undefined;
+  #values: KeyValue | undefined;
   #logger: TaskLogger | undefined;
   #maxRetriesOfCall: number | null = null;
   #resources: RunResources<TaskContext<App>> | undefined;
@@ -121,6 +128,7 @@ export class CoreContext<App = unknown> extends TaskAttributes {
   /**
    * @param controller - aborted by the worker to stop the run. The abort reason is the error that explains why.
    * @param raw - the message as it was received, if there is one.
+   * @param run - the handle by which a worker's pool knows the run. The context only passes it to the runtime.
    */
   constructor(
     task: TaskIdentity,
@@ -128,6 +136,7 @@ export class CoreContext<App = unknown> extends TaskAttributes {
     runtime: TaskRuntime<App>,
     controller = new AbortController(),
     raw?: string,
+    run?: unknown,
   ) {
     super();
     this.request = request;
@@ -135,6 +144,7 @@ export class CoreContext<App = unknown> extends TaskAttributes {
     this.#runtime = runtime;
     this.#controller = controller;
     this.#raw = raw;
+    this.#run = run;
     if ((request.isEager || request.calledDirectly) && !isWorkerCode()) callsOfProgram.add(this);
   }
 
@@ -172,12 +182,22 @@ export class CoreContext<App = unknown> extends TaskAttributes {
    * `await task.throttle('openai:gpt', '60/m')`
    */
   async throttle(key: string, rate: string | number, options: ThrottleOptions = {}): Promise<void> {
-    await waitForPermit(await this.#runtime.values(), key, rate, options, this.signal);
+    await waitForPermit(await this.values(), key, rate, options, this.signal);
   }
 
   /** Returns the result backend's key-value store for task data. @internal */
   values(): KeyValue | Promise<KeyValue> {
-    return this.#runtime.values();
+    if (this.#run === undefined) return this.#runtime.values();
+    return (this.#values ??= this.#openOutages().around(this.#runtime.values(this.#run) as KeyValue));
+  }
+
+  /** Calls `attempt`, which must be safe to repeat. In a worker, that waits for the end of an outage. @internal */
+  outlastOutage<Result>(attempt: () => Promise<Result>): Promise<Result> {
+    return this.#run === undefined ? attempt() : this.#openOutages().outlast(attempt);
+  }
+
+  #openOutages(): Outages {
+    return (this.#outages ??= new Outages(this.signal));
   }
 
   /** An object for per-run data, shared by the hooks and the handler. */
@@ -370,7 +390,8 @@ export class CoreContext<App = unknown> extends TaskAttributes {
     const { request } = this;
     const taskId = update.taskId ?? request.id;
     const meta = storedMeta(update.state, update.meta);
-    const write = (): Promise<void> => this.#runtime.updateState(request, taskId, update.state, meta);
+    const write = (): Promise<void> =>
+      this.outlastOutage(() => this.#runtime.updateState(request, taskId, update.state, meta, this.#run));
     if (taskId !== request.id) return write();
     // Invalid data is an error even if the write is dropped.
     if (isLate(this)) this.assertStorable(meta);
@@ -416,8 +437,9 @@ export function createContext(
   runtime: TaskRuntime,
   controller?: AbortController,
   raw?: string,
+  run?: unknown,
 ): TaskContext {
-  return composed(new (runtime.Context ?? CoreContext)(task, request, runtime, controller, raw));
+  return composed(new (runtime.Context ?? CoreContext)(task, request, runtime, controller, raw, run));
 }
 
 /** The store is null in a worker's code that has no current task. */

@@ -40,6 +40,8 @@ export class Request {
    * drops out of the worker's revoked set.
    */
   isRevoked = false;
+  /** True if the run was stopped because it has lost its message (pool/base/run-fence.ts). */
+  isFenced = false;
   /** The request's outcome. Null until the worker begins to store it (`Settlement.settle`). */
   end: RequestOutcome | null = null;
   /** Resolves when the handler returns. Set only by pools that cannot kill a handler. */

@@ -41,7 +41,7 @@ export class ChildSender {
     const task = this.#task;
     const app = this.#appOf(signature);
     const own = isObjectNotArray(signature.options['headers']) ? signature.options['headers'] : {};
-    const next = app && former && !isSent ? await followFormer(app, former, id, own) : undefined;
+    const next = app && former && !isSent ? await task.outlastOutage(() => followFormer(app, former, id, own)) : undefined;
     if (isSent || (next !== undefined && 'adopts' in next)) {
       await record(next !== undefined && 'adopts' in next ? next.adopts : { id });
       return undefined;

@@ -13,6 +13,8 @@ import type { TaskRuntime } from '../../../tasks/context/context.ts';
 import type { TaskRequest } from '../../../tasks/outcome/request.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import type { Feature } from '../../../client/feature.ts';
+import type { Request } from '../../request/request.ts';
+import type { RunFence } from './run-fence.ts';
 
 export interface RuntimePorts {
   readonly app: CoreApp;
@@ -20,12 +22,16 @@ export interface RuntimePorts {
   /** Returns the result backend. @throws IllegalStateError if the worker has not been started. */
   readonly backend: () => Backend;
   readonly events: () => EventDispatcher;
+  readonly fence: RunFence;
 }
 
-export function workerRuntime({ app, features, backend, events }: RuntimePorts): TaskRuntime<CoreApp> {
+export function workerRuntime({ app, features, backend, events, fence }: RuntimePorts): TaskRuntime<CoreApp> {
   return {
     ...baseRuntime(app, features, app.config, backend),
-    updateState: async (request, taskId, state, meta) => {
+    // The pools' handle for a run is its request.
+    updateState: async (request, taskId, state, meta, run) => {
+      const mayUpdate = run === undefined || taskId !== request.id || fence.mayUpdate(run as Request);
+      if (!(typeof mayUpdate === 'boolean' ? mayUpdate : await mayUpdate)) return;
       const record: ResultRecord = {
         taskId,
         groupId: request.group,
@@ -45,7 +51,7 @@ export function workerRuntime({ app, features, backend, events }: RuntimePorts):
         await backend().store(record);
       }
     },
-    values: () => backend().values,
+    values: (run) => (run === undefined ? backend().values : fence.valuesOf(run as Request)),
     sendEvent: async (type, fields) => {
       // Serialize the fields only to validate them, so that a non-serializable value throws an error in the calling
       // task. The event publisher would just log the error and drop the event.

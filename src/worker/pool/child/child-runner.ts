@@ -165,7 +165,7 @@ export class ChildRunner {
     if (definition === undefined) throw new NotRegisteredError(message.headers.task);
     const controller = new AbortController();
     const request = taskRequestOf(message, this.#options.nodename, queue);
-    const context = createContext(definition, request, this.#runtime, controller, message.raw);
+    const context = createContext(definition, request, this.#runtime, controller, message.raw, seq);
     const startedAt = performance.now();
     const run: ChildRun = { definition, context, controller, asyncContext, hasHooks, startedAt, value: undefined };
     this.#runs.set(seq, run);

@@ -3,8 +3,8 @@
  * worker, so that a single process writes results in order. Tasks that send other tasks or read results use the app's
  * own connections, which are opened on first use.
  */
-import type { KeyValue } from '../../../backend/key-value.ts';
-import type { StoredProgress } from '../../../backend/progress.ts';
+import { keyValueOf } from '../../../backend/key-value.ts';
+import { isBackendOutage, outageError } from '../../../backend/retry.ts';
 import type { CoreApp } from '../../../client/app.ts';
 import { baseRuntime } from '../../../client/local-runtime.ts';
 import { CeleriacError, ERROR_CLASSES } from '../../../errors.ts';
@@ -54,31 +54,10 @@ export interface ChildRuntimePorts {
 }
 
 export function childRuntime({ app, features, logger, calls, runOf }: ChildRuntimePorts): TaskRuntime<CoreApp> {
-  const callValues = (method: keyof KeyValue, ...args: readonly unknown[]): Promise<unknown> =>
-    calls.make({ verb: 'value', method, args });
-  const values: KeyValue = {
-    get: async (key) => (await callValues('get', key)) as string | null,
-    set: async (key, value, expiresSeconds) => {
-      await callValues('set', key, value, expiresSeconds);
-    },
-    setWithFields: async (...args) => {
-      await callValues('setWithFields', ...args);
-    },
-    progress: async (...args) => (await callValues('progress', ...args)) as StoredProgress,
-    getFields: async (hash) => (await callValues('getFields', hash)) as Readonly<Record<string, string>>,
-    delete: async (...keys) => {
-      await callValues('delete', ...keys);
-    },
-    getMany: async (keys) => (await callValues('getMany', keys)) as (string | null)[],
-    append: async (key, texts, keep, expiresSeconds) => {
-      await callValues('append', key, texts, keep, expiresSeconds);
-    },
-    takeTurn: async (key, limit, perSeconds) => (await callValues('takeTurn', key, limit, perSeconds)) as number,
-  };
   return {
     ...baseRuntime(app, features, app.config),
     loggerWith: (fields) => logger.child(fields),
-    values: () => values,
+    values: (run) => keyValueOf((method, args) => calls.make({ verb: 'value', method, args, run: Number(run ?? 0) })),
     updateState: async (request, taskId, state, meta) => {
       const call: Call = { verb: 'state', run: runOf(request), taskId, state, children: request.children ?? [] };
       await calls.make(call, dumps(meta));
@@ -92,11 +71,12 @@ export function childRuntime({ app, features, logger, calls, runOf }: ChildRunti
 /** Converts an error to the serializable form that is sent to the child. */
 export function callErrorOf(error: unknown): CallError {
   const { name, message } = error instanceof Error ? error : new Error(String(error));
-  return { code: error instanceof CeleriacError ? error.code : null, name, message };
+  return { code: error instanceof CeleriacError ? error.code : null, name, message, isOutage: isBackendOutage(error) };
 }
 
 /** Restores the error's class too, so that `instanceof` gives the same answer in every pool. */
-function errorOf({ code, name, message }: CallError): Error {
+function errorOf({ code, name, message, isOutage }: CallError): Error {
+  if (isOutage) return outageError(message);
   const error = code === null ? new Error(message) : new CeleriacError(code, message);
   if (code !== null) Object.setPrototypeOf(error, (ERROR_CLASSES[name] ?? CeleriacError).prototype);
   return Object.assign(error, { name });

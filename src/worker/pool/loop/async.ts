@@ -102,7 +102,8 @@ export class AsyncPool implements Pool {
   run(request: Request): Promise<Outcome> {
     const { type, args, kwargs, controller } = request;
     const { definition } = type;
-    const context = createContext(definition, request.toTaskRequest(), this.#runtime, controller, request.delivery.raw);
+    const { raw } = request.delivery;
+    const context = createContext(definition, request.toTaskRequest(), this.#runtime, controller, raw, request);
     const asyncContext = this.#asyncContexts.open();
     if (needsEndCallbacks(definition)) this.#hooked.set(request, { context, asyncContext });
     const limits = timeLimitsOf(request);

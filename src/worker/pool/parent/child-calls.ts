@@ -2,15 +2,14 @@
  * Handles RPC calls from tasks in pool children, and writes the children's log lines. A child may send malformed data,
  * which must not crash the worker.
  */
-import type { KeyValue } from '../../../backend/key-value.ts';
-import { noStore } from '../../../backend/progress.ts';
+import { callKeyValue, KEY_VALUE_METHODS } from '../../../backend/key-value.ts';
 import { IllegalStateError } from '../../../errors.ts';
 import { PROCESS, type LogFields, type Logger } from '../../../log.ts';
 import { rebuiltError } from '../../../log/normalize-args.ts';
 import { SEVERITY } from '../../../log/levels.ts';
 import { EncodedJson, loads } from '../../../protocol/serializers/json.ts';
 import type { TaskRuntime } from '../../../tasks/context/context.ts';
-import type { TaskRequest } from '../../../tasks/outcome/request.ts';
+import type { Request } from '../../request/request.ts';
 import { callErrorOf } from '../child/child-runtime.ts';
 import type { Child } from './child.ts';
 import type { ChildLine } from '../child/child-logger.ts';
@@ -21,7 +20,7 @@ export interface ChildCallsOptions {
   readonly runtime: TaskRuntime;
   readonly logger: Logger;
   /** Returns the request for a run's sequence number, or undefined if the run can no longer store a state. */
-  readonly requestOf: (run: number) => TaskRequest | undefined;
+  readonly requestOf: (run: number) => Request | undefined;
 }
 
 export class ChildCalls {
@@ -70,36 +69,16 @@ export class ChildCalls {
         const request = this.#options.requestOf(call.run);
         if (request === undefined) throw new IllegalStateError('the run has finished and can no longer store state');
         const { taskId, state, children } = call;
-        await runtime.updateState({ ...request, children: [...children] }, taskId, state, new EncodedJson(body));
+        const taskRequest = { ...request.toTaskRequest(), children: [...children] };
+        await runtime.updateState(taskRequest, taskId, state, new EncodedJson(body), request);
         return null;
       }
       case 'event':
         await runtime.sendEvent(call.type, loads(body) as Readonly<Record<string, unknown>>);
         return null;
       case 'value':
-        return this.#onValues(call.method, call.args);
+        if (!KEY_VALUE_METHODS.includes(call.method)) throw new IllegalStateError(`there is no ${call.method}`);
+        return callKeyValue(await runtime.values(this.#options.requestOf(call.run)), call.method, call.args);
     }
   }
-
-  async #onValues(method: string, args: readonly unknown[]): Promise<unknown> {
-    const values = await this.#options.runtime.values();
-    if (!Object.hasOwn(VALUE_METHODS, method)) throw new IllegalStateError(`there is no ${method}`);
-    if (method === 'progress' && values.progress === undefined) throw noStore();
-    return (values[method as keyof KeyValue] as (...given: readonly unknown[]) => Promise<unknown>).apply(values, [
-      ...args,
-    ]);
-  }
 }
-
-/** The KeyValue methods that a child may call. The Record type makes the compiler check that the list is complete. */
-const VALUE_METHODS: Readonly<Record<keyof KeyValue, true>> = {
-  get: true,
-  set: true,
-  setWithFields: true,
-  progress: true,
-  getFields: true,
-  delete: true,
-  getMany: true,
-  append: true,
-  takeTurn: true,
-};

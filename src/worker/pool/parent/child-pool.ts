@@ -109,7 +109,7 @@ export class ChildPool implements Pool {
         // Hooks store states after the outcome, and the child drops the handler's late writes. But a child does not
         // know that its run was ended by force.
         const isForced = run?.isOver === true && run.forcedOutcome !== undefined;
-        return isForced ? undefined : run?.request.toTaskRequest();
+        return isForced ? undefined : run?.request;
       },
     });
     this.#supervisor = new Supervisor({

@@ -2,7 +2,7 @@
  * Types for the heads and bodies of the frames between a pool and its children. They are sent as JSON, except for
  * ChildInit, which uses V8 serialization. Payloads that contain task values use kombu's JSON encoding.
  */
-import type { KeyValue } from '../../../backend/key-value.ts';
+import type { KeyValueMethod } from '../../../backend/key-value.ts';
 import type { AppSource } from '../../../client/app-source.ts';
 import type { LogMethod } from '../../../log.ts';
 import type { ErrorIdentity } from '../../../protocol/values/error-identity.ts';
@@ -87,7 +87,8 @@ export type Call =
       readonly children: readonly ResultTuple[];
     }
   | { readonly verb: 'event'; readonly type: string }
-  | { readonly verb: 'value'; readonly method: keyof KeyValue; readonly args: readonly unknown[] };
+  /** `run` is 0 for an operation that belongs to no run. */
+  | { readonly verb: 'value'; readonly run: number; readonly method: KeyValueMethod; readonly args: readonly unknown[] };
 
 /** The worker's reply to a call. On success, the frame's body is the return value as JSON. */
 export type CallReply = { readonly ok: true } | { readonly ok: false; readonly error: CallError };
@@ -96,4 +97,5 @@ export interface CallError {
   readonly code: string | null;
   readonly name: string;
   readonly message: string;
+  readonly isOutage: boolean;
 }
