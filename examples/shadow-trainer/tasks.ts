@@ -41,7 +41,7 @@ export const processVideo = app.task(
     });
     const distance = distanceOf(track);
     // A Python worker runs this step, because the database belongs to the API.
-    const id = await task.step('save', app.signature('tasks.library.save_video', { args: [output_path, distance] }));
+    const id = await task.call('save', app.signature('tasks.library.save_video', { args: [output_path, distance] }));
     return { video_id: id, output_path, frames: track.length, distance };
   },
 );

@@ -18,6 +18,7 @@ CREATE TABLE IF NOT EXISTS orders (
 
 -- A task may run twice. These primary keys let it take effect once.
 CREATE TABLE IF NOT EXISTS payments (order_id integer PRIMARY KEY REFERENCES orders, amount numeric(10, 2) NOT NULL);
+CREATE TABLE IF NOT EXISTS refunds (order_id integer PRIMARY KEY REFERENCES orders);
 CREATE TABLE IF NOT EXISTS shipments (order_id integer PRIMARY KEY REFERENCES orders, tracking text NOT NULL);
 CREATE TABLE IF NOT EXISTS mails (order_id integer REFERENCES orders, subject text, PRIMARY KEY (order_id, subject));
 CREATE TABLE IF NOT EXISTS sales (

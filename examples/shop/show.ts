@@ -1,4 +1,5 @@
 /** Places orders and prints what becomes of them. The variables ORDERS and ORDERS_PER_SECOND set the traffic. */
+import { JobManager } from 'celeriac';
 import { app, sql } from './app.ts';
 import { askForReviewIn, openStore, task } from './shop.ts';
 import { placeOrders, STORES } from './traffic.ts';
@@ -25,6 +26,16 @@ if (first !== undefined && (await askForReviewIn(first.id, 0)))
   console.log(
     `Order ${first.id} has arrived, so this mail left two weeks early: ${await resultOf(first.tasks.review)}`,
   );
+
+if (first !== undefined) {
+  const manager = new JobManager(app);
+  const id = await manager.createJob('payments.refund', { args: [first.id] });
+  for await (const { waiting } of manager.events(id)) if (waiting != null) break;
+  console.log(`\nThe refund of order ${first.id} waits for approval.`);
+  await manager.sendToJob(id, 'approval', true);
+  console.log(`A manager has approved it: ${await resultOf(id)}`);
+  await manager.close();
+}
 
 console.log('\nEach store gets its report at 20:00 on the last day of the month. So far:');
 for (const [store, timezone] of Object.entries(STORES)) {

@@ -1,5 +1,5 @@
 /** The worker's tasks. Each can run twice without harm, because both the relay and the worker repeat work after a crash. */
-import { taskCatalog, type Decimal } from 'celeriac';
+import { taskCatalog, TimeoutError, type Decimal } from 'celeriac';
 import { app, sql } from './app.ts';
 import { CardDeclined, chargeCard, MailRejected, sendMail } from './providers.ts';
 
@@ -14,6 +14,19 @@ const retried = { autoretryFor: [Error], dontAutoretryFor: permanent, retryBacko
 const capture = app.task('payments.capture', retried, async (orderId: number, amount: Decimal) => {
   await chargeCard(orderId);
   await sql`INSERT INTO payments VALUES (${orderId}, ${amount.toString()}) ON CONFLICT DO NOTHING`;
+});
+
+/** Waits up to three days for a manager's decision. Meanwhile the job uses no slot, and survives deploys. */
+const refund = app.task('payments.refund', { bind: true, job: true }, async (task, orderId: number) => {
+  await task.step('ask', () => task.log.info(`asking for approval to refund order ${orderId}`));
+  try {
+    if (!(await task.waitFor<boolean>('approval', { timeout: 3 * 86_400 }))) return 'refused';
+  } catch (error) {
+    if (error instanceof TimeoutError) return 'not decided in time';
+    throw error;
+  }
+  await task.step('pay', async () => void (await sql`INSERT INTO refunds VALUES (${orderId}) ON CONFLICT DO NOTHING`));
+  return 'refunded';
 });
 
 const book = app.task(
@@ -71,6 +84,7 @@ const monthlySales = app.task('reports.monthly_sales', retried, async (store: st
 
 export const catalog = taskCatalog({
   'payments.capture': capture,
+  'payments.refund': refund,
   'shipping.book': book,
   'mails.confirm': confirm,
   'mails.ask_for_review': askForReview,

@@ -1,4 +1,4 @@
-/** The manual's recipes for jobs that wait, and its Python snippets for mixed systems, run as printed. */
+/** The manual's snippets for mixed systems run as printed. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { Celeriac, InputError, JobManager } from '../../../src/index.ts';
+import { Celeriac, JobManager } from '../../../src/index.ts';
 import { Project } from '../../support/adopting.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import {
@@ -156,59 +156,25 @@ runs = [sum(has_run(app.AsyncResult(id)) for id in column) for column in zip(*${
 print(json.dumps([*runs, has_run(send('imports.run'))]))`);
     expect(runs).toEqual([1, 5, true]);
   });
-});
 
-describe('a job that waits', () => {
-  let app: Celeriac;
-  let manager: JobManager;
-  beforeEach(() => {
-    app = autoClose(new Celeriac('shop', { brokerUrl: broker, resultBackend: broker }));
-    manager = autoClose(new JobManager(app));
-  });
-
-  const snoozed = (id: string): Promise<void> =>
-    until('the job snoozes', async () => (await app.asyncResult(id).state()) === 'RETRY');
-  /** Waits until no worker has the job any more, and moves its next run. */
-  const reschedule = (id: string, countdown: number): Promise<void> =>
-    until('the job waits in Redis', () =>
-      app.control.reschedule(id, { countdown }).catch((error: unknown) => {
-        if (!(error instanceof InputError)) throw error;
-      }),
-    );
-  const logOf = async (id: string): Promise<string[]> =>
-    (await manager.getJobLogs(id))
-      .map(({ message }) => message)
-      .filter((line) => /^\w+ing (?:ann|for|A\d)/u.test(line));
-
-  test('sleeps without a slot, and goes on in another worker without repeating a step', async () => {
-    const code = block('write/recipes.md', '// trial.ts');
-    const first = await startNode(code, 'celery');
-    const long = await manager.createJob('trials.run', { args: ['ann', 3] });
-    await snoozed(long);
-    const short = await manager.createJob('trials.run', { args: ['ann', 3 / 86_400] });
-    await until('the second job has started', async () => (await logOf(short)).length > 0);
-    await first.stop();
-
-    const second = await startNode(code, 'celery');
-    await app.asyncResult(short).get({ timeout: 60 });
-    expect(await logOf(short)).toEqual(['welcoming ann', 'reminding ann']);
-
-    await reschedule(long, 0);
-    await until('it sleeps for the rest', () => new RegExp(`${long}.* 25\\d{4}`, 'u').test(second.output()));
-    expect(await logOf(long)).toEqual(['welcoming ann']);
-  });
-
-  test.each([
-    [true, 'refunded', ['asking for approval of A7', 'refunding A7']],
-    [false, 'refused', ['asking for approval of A7']],
-  ])('goes on at once when the decision %s is stored', async (isApproved, result, log) => {
-    // The recipe's stand-in for a database is in the worker's memory.
-    await startNode(`${block('write/recipes.md', '// refunds.ts')}\nmain.task('decide', decide);`, 'celery');
-    const id = await manager.createJob('refunds.run', { args: ['A7'] });
-    await snoozed(id);
-    await reschedule(id, 600);
-    await app.sendTask('decide', { args: [id, 'A7', isApproved] });
-    expect(await app.asyncResult(id).get({ timeout: 60 })).toBe(result);
-    expect(await logOf(id)).toEqual(log);
+  test('a refund loads its order in Python, waits for an approval from Python, and then sleeps', async () => {
+    writeApp(`@app.task(name='shop.load_order')\ndef load_order(id): return {'id': id, 'total': '12.50'}`);
+    const app = autoClose(new Celeriac('shop', { brokerUrl: broker, resultBackend: broker }));
+    const manager = autoClose(new JobManager(app));
+    const code = block('write/waits.md', '// refunds.ts');
+    const [first] = await Promise.all([startNode(code), startPython()]);
+    const id = await manager.createJob('refunds.run', { args: [7], queue: 'node' });
+    const waitsIn = (name: string): Promise<void> =>
+      until(name, async () => (await manager.getJob(id)).waiting?.steps[0]?.name === name);
+    await waitsIn('approval');
+    await first.kill();
+    await startNode(code);
+    const page = readFileSync(join(import.meta.dirname, '../../../docs/write/waits.md'), 'utf8');
+    const send = /`(app\.send_task\(.*?)`/u.exec(page)?.[1] as string;
+    const answer = await python(`job_id = '${id}'\nprint(json.dumps(${send}.get(timeout=60)))`);
+    expect(answer).toEqual({ job_id: id, awaited: true, repeated: false });
+    await waitsIn('before the survey');
+    const log = (await manager.getJobLogs(id)).map(({ message }) => message).filter((line) => line.includes('12.50'));
+    expect(log).toEqual(['asking for approval of 12.50', 'refunding 12.50']);
   });
 });

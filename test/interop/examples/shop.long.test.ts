@@ -23,12 +23,13 @@ test('the Recipes page prints the outbox of the example', () => {
   );
 });
 
-test('npm run example confirms each order, and sends a rescheduled mail', async () => {
+test('npm run example confirms each order, sends a rescheduled mail, and waits for an approval', async () => {
   const words = ['scripts/example/main.mjs', 'shop', '--once', '--no-build'];
   const env = { ...process.env, NODE_OPTIONS: '', CELERIAC_REDIS_URL: server.url };
   const { stdout } = await promisify(execFile)(process.execPath, words, { cwd: root, env });
   expect(stdout.match(/is on its way/gu)).toHaveLength(12);
   expect(stdout).toContain('two weeks early: How was your order?');
+  expect(stdout).toContain('A manager has approved it: refunded');
 }, 300_000);
 
 describe('with kills', () => {
