@@ -213,6 +213,11 @@ export class BrokerKeys {
     return this.#own(`awaited-sweep:${queue}`);
   }
 
+  /** Expiring marker that a suspended message was woken while a worker had it. */
+  woken(field: string): string {
+    return this.#own(`woken:${field}`);
+  }
+
   /** The prefix of celeriac's own keys. */
   get own(): string {
     return this.#own('');

@@ -95,7 +95,7 @@ export const SUSPEND = defineScript({
     once(id, {
       keys: [
         ...holdKeys(keys, instance),
-        ...suspensions.flatMap(({ queue }) => [keys.parked(queue), keys.awaitedTasks(queue)]),
+        ...suspensions.flatMap(({ queue, field }) => [keys.parked(queue), keys.awaitedTasks(queue), keys.woken(field)]),
       ],
       args: [
         AWAITED_SECONDS,

@@ -288,7 +288,10 @@ export class Membership {
     try {
       // Each lease schedules the deletion of this key, and recovery leaves that entry alone.
       for (const [former, wasRecovered] of this.#former)
-        this.#former.set(former, wasRecovered ?? (await redis.command('ZSCORE', keys.expiry, keys.answers(former))) !== null);
+        this.#former.set(
+          former,
+          wasRecovered ?? (await redis.command('ZSCORE', keys.expiry, keys.answers(former))) !== null,
+        );
       await this.#join();
       await SET_MEMBER_FIELD.run(redis, keys, answers, OUTLIVED, 1);
     } catch (error) {

@@ -9,8 +9,8 @@ const CHUNK = 500;
 
 const WAKE = defineScript({
   file: 'broker/places/lua/wake-parked.lua',
-  call: (keys: BrokerKeys, queue: string, fields: readonly string[], delaySeconds: number) => ({
-    keys: [keys.unackedIndex, keys.parked(queue)],
+  call: (keys: BrokerKeys, queue: string, fields: readonly string[], delaySeconds: number, ...mark: string[]) => ({
+    keys: [keys.unackedIndex, keys.parked(queue), ...mark],
     args: [delaySeconds, ...fields],
   }),
   reply: reply.ignored,
@@ -38,6 +38,11 @@ export class SuspendedMessages {
   async wake(queue: string, fields: readonly string[], delaySeconds = 0): Promise<void> {
     for (let from = 0; from < fields.length; from += CHUNK)
       await WAKE.run(this.#redis, this.#keys, queue, fields.slice(from, from + CHUNK), delaySeconds);
+  }
+
+  /** Like `wake`, and if a worker has the message now, it is due as soon as that worker parks it. */
+  async wakeOrMark(queue: string, field: string, delaySeconds = 0): Promise<void> {
+    await WAKE.run(this.#redis, this.#keys, queue, [field], delaySeconds, this.#keys.woken(field));
   }
 
   /** Like `wake`, for a message whose queue is unknown. */

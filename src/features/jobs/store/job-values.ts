@@ -1,7 +1,7 @@
 /**
  * Sends a value to a job, for `task.waitFor`. The value goes into the job's journal, so it can come early and follows
- * resumes. The sender writes it and then wakes the message that the job's record names. A worker writes that record, parks
- * the message and then reads the values. So one of the two sees the other.
+ * resumes. The sender writes it and then wakes the message that the job's record names. A worker writes that record, reads
+ * the values and then parks the message. So one of the two sees the other, and a wake-up before the parking leaves a mark.
  */
 import type { Backend } from '../../../backend/backend.ts';
 import type { SuspendedMessages } from '../../../broker/places/suspended.ts';

@@ -32,5 +32,6 @@ export async function wakeJob(
   waiting: WaitingRecord | null | undefined,
   delaySeconds = 0,
 ): Promise<void> {
-  if (waiting?.parked !== undefined) await messages.wake(waiting.parked.queue, [waiting.parked.field], delaySeconds);
+  if (waiting?.parked !== undefined)
+    await messages.wakeOrMark(waiting.parked.queue, waiting.parked.field, delaySeconds);
 }

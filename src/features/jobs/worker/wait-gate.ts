@@ -8,7 +8,7 @@
  *   the job is paused    the job manager. The message passes, so that the job is shelved
  *   the handler goes on  its run (../run/late-handler.ts)
  *
- * A wake-up finds only a parked message, so the gate checks once more after it has parked one.
+ * Most wake-ups find only a parked message, so the gate checks once more after it has parked one.
  */
 import { BackendError } from '../../../errors.ts';
 import { READY_STATES } from '../../../protocol/states.ts';
@@ -33,7 +33,7 @@ export type WaitGatePorts = Pick<
 
 /** A message that awaits a call or a value is checked this often even if nothing wakes it. That also renews its keys. */
 const MAX_PARKED_MS = 3_600_000;
-const OUTAGE_PAUSE_MS = 2000;
+const RECHECK_MS = 2000;
 
 export class WaitGate {
   readonly #ports: WaitGatePorts;
@@ -85,7 +85,7 @@ export class WaitGate {
     } catch (error) {
       // The run meets any other error again, and reports it.
       if (!isOutage(error instanceof BackendError ? error.cause : error)) return true;
-      await park(delivery, (Date.now() + OUTAGE_PAUSE_MS) / 1000);
+      await park(delivery, (Date.now() + RECHECK_MS) / 1000);
       return false;
     }
     if (next === null && !request.hasFutureEta) return true;
@@ -133,8 +133,13 @@ export class WaitGate {
       this.#progressOf(request)
         .keepPast(dueMs)
         .catch((error: unknown) => logger.warn(`the steps of task ${id} may expire while it waits`, { error }));
+    // The check after the parking does not happen if this process dies, and no sweep makes up for a value.
+    const hasValue = waits.values.length > 0 && (await this.#isSignalled(request, waits).catch(() => true));
     request.takeAck();
-    if (!(await park(delivery, dueMs / 1000, { message, awaitedIds: waits.calls }))) return false;
+    if (
+      !(await park(delivery, (hasValue ? Date.now() + RECHECK_MS : dueMs) / 1000, { message, awaitedIds: waits.calls }))
+    )
+      return false;
     this.#watcher.watch({ queue, field }, waits.calls, dueMs);
     const wake = (isSignalled: boolean): unknown => isSignalled && this.#watcher.wake(queue, [field]);
     background.run(
