@@ -90,7 +90,10 @@ export class CoreWorker {
     const state = (this.state = new WorkerState(config));
     const broker = brokerSettings(config, 'read');
     const ports = { app, features, backend: () => this.#started.backend, events: () => this.#started.events };
-    const runtime = { ...workerRuntime({ ...ports, fence: new RunFence(() => this.#started) }), stopping: this.#stopController.signal };
+    const runtime = {
+      ...workerRuntime({ ...ports, fence: new RunFence(() => this.#started) }),
+      stopping: this.#stopController.signal,
+    };
     const pool = createPool({ ...options, name: options.pool, config, logger, runtime, running: () => state.active });
     this.#setup = { app, options, state, broker, credit: Credit.of(config), runtime, pool, queueRoom, compose };
     this.#exitReport = new ExitReport(this.state.active, this.#logger);

@@ -23,6 +23,8 @@ import { runsByName } from '../../operations/health/reading/runs.ts';
 import { readBroker, readResultServer } from '../../operations/health/reading/server.ts';
 import { StrandedChords } from '../../operations/health/reading/stranded-chords.ts';
 import { readUnseenJobs, type PendingJobs } from '../../operations/health/reading/unseen-jobs.ts';
+import { readUnstoredResults, type ResultPorts } from '../../operations/health/reading/unstored-results.ts';
+import { jobKeys } from '../../features/jobs/store/keys.ts';
 import type { HungChord, Symptoms } from '../../operations/health/symptoms.ts';
 import { THRESHOLDS } from '../../operations/health/thresholds.ts';
 import { departedWorkers, isRecentlyLost, type DepartedWorker } from '../../operations/history/departed-workers.ts';
@@ -167,6 +169,12 @@ export class Health {
     return { backlogs, absentWorkers, hasWorkers: hasLease || replies.size > 0 };
   }
 
+  /** Journals are in the broker unless the results are in Redis. */
+  async #openResults(): Promise<ResultPorts> {
+    const backend = await this.#app.backend();
+    return { backend, journals: { redis: backend.redis ?? this.#app.broker, keys: jobKeys(this.#app.config) } };
+  }
+
   async #tasks(past: Past, records: readonly TaskRecord[]): Promise<Partial<Symptoms>> {
     const { history } = this.#app;
     const { isRecording = false, sinceMs, hasEvents = false } = past.coverage ?? {};
@@ -180,6 +188,7 @@ export class Health {
       blockingIds: isRecording ? await readBlockingRuns(ports, records).catch(unlessRefused) : [],
       blockingCalls: isRecording ? await this.#blockedKeys.read(ports, records).catch(unlessRefused) : [],
       unseenJobs: hasEvents && this.#jobs !== null ? await readUnseenJobs(this.#jobs, past).catch(unlessRefused) : [],
+      unstoredResults: await readUnstoredResults(() => this.#openResults(), records).catch(unlessRefused),
       tasks: isRecording ? tasks : tasks.map((task) => ({ ...task, running: [] })),
     };
   }

@@ -22,6 +22,7 @@ export const CONDITION_KINDS = [
   'retrying-task',
   'slow-task',
   'dropped-task',
+  'unstored-result',
   // The subject is a worker.
   'lost-worker',
   'crashing-worker',

@@ -24,6 +24,8 @@ export interface Symptoms {
   readonly blockingCalls?: readonly BlockingCall[];
   /** The latest first. */
   readonly unseenJobs?: readonly UnseenJob[];
+  /** The latest first. */
+  readonly unstoredResults?: readonly UnstoredResult[];
   readonly clocks?: readonly WorkerClock[];
   /** The oldest first. */
   readonly drops?: readonly Drop[];
@@ -128,6 +130,14 @@ export interface BlockingCall {
 /** A job whose end a worker has reported, and that is pending in the manager's result backend. */
 export interface UnseenJob {
   readonly id: string;
+  readonly atMs: number;
+}
+
+/** A call that has ended, and for whose result its parent waits in vain. */
+export interface UnstoredResult {
+  readonly id: string;
+  readonly name: string;
+  readonly parentId: string;
   readonly atMs: number;
 }
 

@@ -1,5 +1,6 @@
 /** Says what the user can do about the facts that `app.why()` collected. The console has buttons and links instead. */
 import { FAILURE, PENDING } from '../../protocol/states.ts';
+import type { WaitingStep } from '../../protocol/waits.ts';
 import type { Facts, WaitsFor } from './task-location.ts';
 
 type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
@@ -10,6 +11,17 @@ const UNSEEN_STEP =
 
 const MOVED_TASK =
   'If you have moved the task, load its module in a celeriac worker, and set isWritten in its skeleton';
+
+export const UNSTORED_ADVICE =
+  "Give the called task's workers the same result_backend, and declare that task with ignore_result=False. Then cancel and restart the job, or send the task that waits again";
+
+/** Returns the advice for a suspended task, from the first of its steps that wait. */
+export function waitAdvice(id: string, { kind, name, taskId = '' }: WaitingStep): string | null {
+  if (kind === 'call') return whyAdvice(taskId);
+  return kind === 'value'
+    ? `Send the value: celeriac jobs send ${id} '${name.replaceAll("'", String.raw`'\''`)}' JSON`
+    : null;
+}
 
 export function advice(facts: Facts): string | null {
   const { taskId, place, queue, waitsFor, consumers, worker, deadLetter, resumedAs, state, taskState, gaveUp } = facts;

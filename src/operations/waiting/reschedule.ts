@@ -45,7 +45,7 @@ export interface RescheduleReport extends StartReport {
 /** Python cannot read a later time, in some time zones. */
 const MAX_ETA_MS = Date.UTC(9999, 11, 30);
 const MAX_ATTEMPTS = 10;
-const SUSPENDED = 'it is suspended, and goes on when one of its waits has ended. "celeriac why" names them';
+const SUSPENDED = 'it is suspended, and goes on when one of its waits has ended';
 
 /**
  * Changes only the task's time. Limits, unique keys and its expiry still apply to it.

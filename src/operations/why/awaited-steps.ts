@@ -3,7 +3,7 @@ import { PENDING, READY_STATES } from '../../protocol/states.ts';
 import type { WaitingStep } from '../../protocol/waits.ts';
 import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
-import { whyAdvice } from '../state/advice.ts';
+import { UNSTORED_ADVICE, waitAdvice } from '../state/advice.ts';
 import type { Whereabouts } from '../state/task-location.ts';
 
 const MAX_LISTED_STEPS = 3;
@@ -18,23 +18,13 @@ export async function withAwaitedSteps(ports: OperationsPorts, found: Whereabout
   const unstored = await findUnstored(ports, listed);
   if (unstored !== undefined)
     sentences.push(`Task ${unstored.taskId} has ended with state ${unstored.state}, but has stored no result.`);
-  const advice = found.advice ?? (unstored === undefined ? adviceFor(taskId, first) : UNSTORED_ADVICE);
+  const advice = found.advice ?? (unstored === undefined ? waitAdvice(taskId, first) : UNSTORED_ADVICE);
   return { ...found, summary: [found.summary, ...sentences].join(' '), advice };
 }
-
-export const UNSTORED_ADVICE =
-  "Give the called task's workers the same result_backend, and declare that task with ignore_result=False. Then cancel and restart the job, or send the task that waits again";
 
 function describeWait({ kind, taskId, until }: WaitingStep): string {
   if (kind === 'sleep') return `sleeps until ${until ?? ''}`;
   return `waits for ${kind === 'call' ? `task ${taskId ?? ''}` : 'a value'}${until === null ? '' : `, until ${until} at the latest`}`;
-}
-
-function adviceFor(id: string, { kind, name, taskId = '' }: WaitingStep): string | null {
-  if (kind === 'call') return whyAdvice(taskId);
-  return kind === 'value'
-    ? `Send the value: celeriac jobs send ${id} '${name.replaceAll("'", String.raw`'\''`)}' JSON`
-    : null;
 }
 
 /** Returns a call whose end the history has recorded, although the result backend knows nothing of it. */

@@ -51,7 +51,11 @@ const guardedScripts = new WeakMap<Script, Script>();
  * drops that key from KEYS. The added code is on the first line, so line numbers in errors do not change.
  */
 function guarded(script: Script): Script {
-  const known = guardedScripts.get(script) ?? { name: script.name, maxDelayMs: script.maxDelayMs, lua: `table.remove(KEYS);${script.lua}` };
+  const known = guardedScripts.get(script) ?? {
+    name: script.name,
+    maxDelayMs: script.maxDelayMs,
+    lua: `table.remove(KEYS);${script.lua}`,
+  };
   guardedScripts.set(script, known);
   return known;
 }

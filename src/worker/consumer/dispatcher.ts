@@ -395,7 +395,8 @@ export class Dispatcher {
 /** Adjusts a run's outcome if, while the handler was running, the task was revoked or a feature aborted it. */
 function finalOutcome(request: Request, outcome: Outcome, { stages, state }: DispatcherOptions): Outcome {
   // Whatever the handler made of its failed steps, the run that has the message now decides the outcome.
-  if (request.isFenced) return { kind: 'rejected', reason: 'the worker lost its lease', requeue: true, runtimeSeconds: 0 };
+  if (request.isFenced)
+    return { kind: 'rejected', reason: 'the worker lost its lease', requeue: true, runtimeSeconds: 0 };
   if (outcome.kind !== 'retry' && outcome.kind !== 'failure') return outcome;
   const { runtimeSeconds } = outcome;
   // The failure or retry is not the task's fault. The requeue does nothing if another worker already has the message.

@@ -260,7 +260,12 @@ test.each<Case>([
     'warning wrong-clock',
   ],
   ['a job whose end is not stored', { unseenJobs: [{ id: 'a', atMs: ago(20) }] }, 'warning missing-results'],
-  ['such a job long ago', { unseenJobs: [{ id: 'a', atMs: ago(901) }] }, 'info missing-results'],
+  [
+    'a child whose result is not stored',
+    { unstoredResults: [{ id: 'a', name: 'load', parentId: 'b', atMs: ago(20) }] },
+    'warning unstored-result load',
+  ],
+  ['a job whose end was not stored long ago', { unseenJobs: [{ id: 'a', atMs: ago(901) }] }, 'info missing-results'],
 
   ['a dead beat', schedule('stopped', 100, 200, 300), 'critical no-beat'],
   ['a restart of beat', stoppedFor(59), ''],

@@ -205,7 +205,10 @@ export class ChildCalls {
     const backend = await this.#backendOf(step);
     const reader =
       this.#readers.get(backend) ??
-      new Chunker({ maxItems: MAX_READ_IDS, run: (ids: string[]) => this.#task.outlastOutage(() => backend.fetchMany(ids)) });
+      new Chunker({
+        maxItems: MAX_READ_IDS,
+        run: (ids: string[]) => this.#task.outlastOutage(() => backend.fetchMany(ids)),
+      });
     this.#readers.set(backend, reader);
     return reader.add(id);
   }

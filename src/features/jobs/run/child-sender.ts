@@ -3,7 +3,7 @@ import { SEND_MARK } from '../../../broker/routing/send-marks.ts';
 import type { AnySignature, TaskSignature } from '../../../canvas/signature.ts';
 import { appParts, type CoreApp } from '../../../client/app.ts';
 import { toWireException } from '../../../protocol/exceptions.ts';
-import { OWNER_HEADER } from '../../../protocol/job-message.ts';
+import { AWAITED_HEADER, OWNER_HEADER } from '../../../protocol/job-message.ts';
 import type { TaskMeta } from '../../../protocol/result-meta.ts';
 import { FAILURE } from '../../../protocol/states.ts';
 import { partsOf, type TaskContext } from '../../../tasks/context/context.ts';
@@ -41,14 +41,21 @@ export class ChildSender {
     const task = this.#task;
     const app = this.#appOf(signature);
     const own = isObjectNotArray(signature.options['headers']) ? signature.options['headers'] : {};
-    const next = app && former && !isSent ? await task.outlastOutage(() => followFormer(app, former, id, own)) : undefined;
+    const next =
+      app && former && !isSent ? await task.outlastOutage(() => followFormer(app, former, id, own)) : undefined;
     if (isSent || (next !== undefined && 'adopts' in next)) {
       await record(next !== undefined && 'adopts' in next ? next.adopts : { id });
       return undefined;
     }
     const mark = { name: `call:${id}`, number: 1 };
     const owner = app && (await (this.#owner ??= this.#readOwner()));
-    const headers = app && { ...(owner && { [OWNER_HEADER]: owner }), ...own, ...next?.headers, [SEND_MARK]: mark };
+    const headers = app && {
+      ...(owner && { [OWNER_HEADER]: owner }),
+      ...own,
+      ...next?.headers,
+      [AWAITED_HEADER]: true,
+      [SEND_MARK]: mark,
+    };
     let result;
     try {
       const options = { taskId: id, ignoreResult: false, ...(headers && { headers }) };

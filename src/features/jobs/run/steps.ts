@@ -78,7 +78,7 @@ export class Steps {
     try {
       work = describe();
     } catch (error) {
-      return Promise.reject(error);
+      return Promise.reject(error instanceof Error ? error : new Error(String(error)));
     }
     const { block: parent, activity: outer } = this.#root.caller;
     const activity = outer.open(work.kind, name);

@@ -40,7 +40,21 @@ export function taskConditions(system: Symptoms): Condition[] {
     const first = bySubject.get(key);
     bySubject.set(key, first === undefined ? each : { ...first, ...extentOf([first, each]) });
   }
-  return [...bySubject.values()];
+  return [...bySubject.values(), ...unstoredResults(system)];
+}
+
+function unstoredResults({ unstoredResults: all = [] }: Symptoms): Condition[] {
+  return [...new Set(all.map(({ name }) => name))].map((name) => {
+    const calls = all.filter((call) => call.name === name);
+    const ids = [...new Set(calls.map(({ parentId }) => parentId))];
+    const parents = taskCount(pluralize(ids.length, 'task'), ids);
+    return condition('unstored-result', 'warning', {
+      ...{ subject: name, cost: 'surprises', sinceMs: calls.at(-1)?.atMs ?? null },
+      ...{ affected: ids.length, counts: [parents] },
+      summary: `${name} has ended without storing its result, which keeps at least ${parents.text} waiting`,
+      next: `give the workers of ${name} the same result_backend, and declare it with ignore_result=False. Then cancel the tasks that wait, and send them again`,
+    });
+  });
 }
 
 /** @param runs - the oldest first */

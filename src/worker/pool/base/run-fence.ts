@@ -69,12 +69,17 @@ export class RunFence {
     if (!isMember) return false;
     if (backend.redis?.isReady !== false) return !isAcknowledged && !hasValidLease;
     // A connection that has given up opens again only on demand.
-    this.#connecting ??= backend.redis.connect().catch(() => undefined).finally(() => (this.#connecting = undefined));
+    this.#connecting ??= backend.redis
+      .connect()
+      .catch(() => undefined)
+      .finally(() => (this.#connecting = undefined));
     return true;
   }
 
   #hasLost({ isAcknowledged, delivery }: Request): boolean {
-    return !isAcknowledged && (delivery.isTakenOver || this.#ports().channel.membership.wasRecovered(delivery.instance));
+    return (
+      !isAcknowledged && (delivery.isTakenOver || this.#ports().channel.membership.wasRecovered(delivery.instance))
+    );
   }
 
   #stop(request: Request): Error {

@@ -88,7 +88,12 @@ export type Call =
     }
   | { readonly verb: 'event'; readonly type: string }
   /** `run` is 0 for an operation that belongs to no run. */
-  | { readonly verb: 'value'; readonly run: number; readonly method: KeyValueMethod; readonly args: readonly unknown[] };
+  | {
+      readonly verb: 'value';
+      readonly run: number;
+      readonly method: KeyValueMethod;
+      readonly args: readonly unknown[];
+    };
 
 /** The worker's reply to a call. On success, the frame's body is the return value as JSON. */
 export type CallReply = { readonly ok: true } | { readonly ok: false; readonly error: CallError };
