@@ -17,11 +17,11 @@ const VALUES = `
 
 const TYPES = `
   CacheOptions CircuitBreaker CircuitBreakerOptions Session ThrottleOptions ProcessOptions ProcessResult LoadPickleOptions CreateJobOptions Job JobError JobLogLine JobPage JobProgress JobQuery JobStatus
-  JobStep CursorOptions CursorResult CursorSource BatchContext BatchOptions SnoozeOptions
+  JobStep JobWaiting CursorOptions CursorResult CursorSource BatchContext BatchOptions SnoozeOptions
   DeadLetter DeadLetterChoice DeadLetterPage DeadLetterQuery DeadLetters
-  PauseOptions PauseReport QueueStatus TaskPlace WaitsFor Whereabouts WhyOptions
+  PauseOptions PauseReport QueueStatus TaskPlace WaitOptions WaitingStep WaitsFor Whereabouts WhyOptions
   AnySignature FreezeOptions ResultBase RevokeOptions SignatureLike SignatureOptions StampOptions StampingVisitor Stamps TaskSignature TaskSignatureOptions
-  ApplyOptions CommandHandler CommandOptions CommandWorker ConnectOptions EagerApplyOptions ExchangeOptions ExchangeType GetOptions LogFields LogOptions Logger Middleware QueueOptions Receiver Resource RetryOptions SendOptions
+  ApplyOptions CommandHandler CommandOptions CommandWorker ConnectOptions EagerApplyOptions ExchangeOptions ExchangeType GetOptions LogFields LogOptions Logger Middleware QueueOptions Receiver Resource RetryOptions SendOptions SentValue
   Signal SignalPayload TaskHooks TaskLogger TaskOptions TaskRequest WireException WorkerInstance
   RemoteKeywordTask RemoteTask TaskClient StartWorkerOptions StartedWorker
   CrontabField CrontabOptions Due IntervalOptions Schedule ScheduleContext SecurityOptions SerializerOptions SolarEvent RedBeatEntry RedBeatEntryOptions

@@ -85,6 +85,7 @@ async function openSite(celery: CeleryVersion, results: 'Redis' | 'django-db', u
     SELECT id, ${url}, '{"id": ' || id || '}' FROM generate_series(1, ${PARENTS}::int) id`;
   return {
     sql,
+    database,
     app: autoClose(new Celeriac('client', settings)),
     startPython: () => startPythonWorker({ broker }, { app: 'django_site', celery, env }),
     startNode: () =>
@@ -128,7 +129,7 @@ test(
 
     // Node.js dies again, while its tasks wait for calls that no worker runs.
     const logged = second.output().length;
-    await until('a snooze', () => /webhooks\.deliver\S+ retry: .*\(snoozed\)/u.test(second.output().slice(logged)));
+    await until('a suspension', () => /webhooks\.deliver\S+ waits in step/u.test(second.output().slice(logged)));
     await second.kill();
     await Promise.all([startPython(), startNode()]);
 
@@ -169,6 +170,11 @@ describe.each([
   test('a task loads and saves through Python', async () => {
     expect(await run('webhooks.deliver', 7)).toBe(410);
     expect([...(await site.sql`SELECT webhook_id, status FROM webhooks_delivery`.values())]).toEqual([[7, 410]]);
+  });
+
+  test('a cursor over a pool of two connections makes a call for each row', async () => {
+    const result = await site.app.sendTask('webhooks.bodies', { args: [site.database, 4] });
+    expect(await result.get()).toEqual([1, 2, 3, 4].map((id) => `{"id": ${id}}`));
   });
 
   test("a Python child's exception fails the parent after one call, and no further step runs", async () => {

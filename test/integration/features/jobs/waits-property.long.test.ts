@@ -1,0 +1,188 @@
+/**
+ * A generated job has the same outcome and the same effects whether its waits end at once or each one suspends it.
+ * CELERIAC_TEST_SEED selects other jobs.
+ */
+import { expect, test } from '@jest/globals';
+import { join } from 'node:path';
+import { Celeriac, JobConflictError, JobManager, type Job } from '../../../../src/index.ts';
+import { testPort } from '../../../support/channel.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
+import { startWorker } from '../../../support/processes.ts';
+import { Proxy } from '../../../support/proxy.ts';
+import { seededRandom, type Random } from '../../../support/random.ts';
+import { endLeases } from '../../../support/time-passes.ts';
+import { until } from '../../../support/until.ts';
+
+const server = useRedis();
+const module = join(import.meta.dirname, '../../../fixtures/apps/waits.mjs');
+const seed = Number(process.env['CELERIAC_TEST_SEED'] ?? 1);
+const TIMEOUT_MS = 300_000;
+
+type Part = Record<string, unknown>;
+
+/** Branches that run side by side fail only under `allSettled`, because the others would race with the failure. */
+function randomPart(random: Random, depth: number, mayFail: boolean): Part {
+  if (depth <= 0) {
+    const kind = random.pick(['step', 'step', 'call', 'call', 'sleep', 'value']);
+    const attempts = kind === 'step' || kind === 'call' ? 1 + random.below(3) : 1;
+    const failures = kind === 'step' || kind === 'call' ? random.below(attempts + Number(mayFail)) : 0;
+    return { kind, attempts, failures, delayMs: random.pick([0, 0, 0, 20, 150]) };
+  }
+  const kind = random.pick(['sequence', 'nested', 'all', 'settled', 'try', 'try', 'list', 'cursor']);
+  const concurrency = random.pick([1, 3]);
+  const isParallel = kind === 'all' || ((kind === 'list' || kind === 'cursor') && concurrency > 1);
+  const parts = Array.from({ length: kind === 'try' ? 3 : 2 + random.below(2) }, (_, index) => {
+    const isCaught = kind === 'settled' || (kind === 'try' && index === 0);
+    return randomPart(random, depth - 1 - random.below(2), isCaught || (mayFail && !isParallel));
+  });
+  return { kind, parts, concurrency };
+}
+
+const outcomeOf = ({ status, result, error }: Job): unknown =>
+  status === 'failed' ? (/refused \S+#\d/u.exec(error?.message ?? '')?.[0] ?? error) : { status, result };
+const hasEnded = ({ status }: Job): boolean => ['completed', 'failed', 'cancelled'].includes(status);
+const effectsIn = (log: string[]): string[] => log.filter((line) => /^(?:does|fails) /u.test(line)).sort();
+/** Returns the effects of steps and children that came after the handler had seen their result. */
+const repeatedIn = (log: string[]): string[] =>
+  log.filter((line, at) => line.startsWith('stored') && log.includes(line.replace('stored', 'does'), at));
+
+async function open(programs: Part[], args: string[]) {
+  const url = server.freshDb();
+  const [port, proxy] = [testPort(url), await Proxy.start(url)];
+  const app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+  const manager = autoClose(new JobManager(app));
+  const start = () => startWorker({ broker: proxy.url }, { app: module, args, env: { EFFECTS_URL: url } });
+  const logOf = (name: string) => port.command('LRANGE', `did:${name}`, 0, -1) as Promise<string[]>;
+  const send = (name: string, program: Part, isInstant: boolean) =>
+    manager.createJob('waits.program', { args: [name, program, isInstant] });
+  const ended = async (id: string): Promise<Job> => {
+    await until(`job ${id}`, async () => hasEnded(await manager.getJob(id)), TIMEOUT_MS - 30_000);
+    return manager.getJob(id);
+  };
+  const worker = await start();
+  const references = await Promise.all(programs.map((program, n) => send(`instant ${n}`, program, true)));
+  const jobs = [];
+  for (const [n, program] of programs.entries()) {
+    const outcome = outcomeOf(await ended(references[n] as string));
+    const expected = { outcome, effects: effectsIn(await logOf(`instant ${n}`)) };
+    jobs.push({ name: `job ${n}`, program, expected, id: '' });
+  }
+  for (const job of jobs) job.id = await send(job.name, job.program, false);
+  return { app, manager, port, proxy, worker, start, jobs, logOf, ended };
+}
+
+test.each([
+  ['async', 24, '20'],
+  ['threads', 5, '2'],
+  ['prefork', 5, '2'],
+])(
+  `in pool %s, suspensions change neither outcomes nor effects (seed ${seed})`,
+  async (pool, count, slots) => {
+    const random = seededRandom(seed + pool.length);
+    const programs = Array.from({ length: count }, () => randomPart(random, 3, true));
+    const { jobs, logOf, ended, worker } = await open(programs, ['-P', pool, '-c', slots]);
+    for (const { id, name, program, expected } of jobs) {
+      const outcome = outcomeOf(await ended(id));
+      expect({ program, outcome, effects: effectsIn(await logOf(name)) }).toEqual({ program, ...expected });
+    }
+    expect(worker.output().match(/waits\.program\S+ waits in step/gu)?.length).toBeGreaterThan(count);
+    expect(worker.output()).not.toMatch(/waits\.program\S+ retry/u);
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  `kills change no outcome, and repeat no stored step (seed ${seed})`,
+  async () => {
+    const random = seededRandom(seed + 100);
+    const programs = Array.from({ length: 12 }, () => randomPart(random, 3, true));
+    const { jobs, logOf, ended, port, start, worker: first } = await open(programs, ['-c', '20']);
+    const lines = async () => (await Promise.all(jobs.map(({ name }) => logOf(name)))).flatMap(effectsIn).length;
+    const total = jobs.flatMap(({ expected }) => expected.effects).length;
+    let worker = first;
+    for (const share of [0.2, 0.5]) {
+      await until('some effects', async () => (await lines()) >= share * total, TIMEOUT_MS / 3);
+      await worker.kill();
+      await endLeases(port);
+      worker = await start();
+    }
+    for (const { id, name, program, expected } of jobs) {
+      const [outcome, log] = [outcomeOf(await ended(id)), await logOf(name)];
+      const seen = { program, outcome, effects: [...new Set(effectsIn(log))], repeated: repeatedIn(log) };
+      expect(seen).toEqual({ program, ...expected, repeated: [] });
+    }
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  `an operator and an outage repeat no finished step or successful child (seed ${seed})`,
+  async () => {
+    const random = seededRandom(seed + 200);
+    const programs = Array.from({ length: 12 }, (_, n) => {
+      const broken = { kind: 'broken', of: n % 2 === 0 ? 'job' : 'task', attempts: 1, delayMs: 0 };
+      return { kind: 'sequence', parts: [randomPart(random, 2, false), broken, randomPart(random, 2, false)] };
+    });
+    const { app, manager, port, proxy, jobs, logOf } = await open(programs, ['-c', '20']);
+    const actions = new Set<string>();
+    /** The operator acts when a job has this many lines in its log. */
+    const plans = jobs.map((job, n) => ({
+      job,
+      isDone: false,
+      pausesAt: [1 + random.below(6), 8 + random.below(20)],
+      cancelsAt: n % 6 === 5 ? 2 + random.below(4) : Infinity,
+      repairsChild: n % 4 < 2,
+    }));
+    const operate = async (plan: (typeof plans)[number]): Promise<void> => {
+      const { job } = plan;
+      const [{ status, steps = [] }, { length }] = await Promise.all([manager.getJob(job.id), logOf(job.name)]);
+      actions.add(status);
+      plan.isDone = status === 'completed' || (status === 'cancelled' && (await app.asyncResult(job.id).ready()));
+      if (plan.isDone) return void (await port.command('RPUSH', `did:${job.name}`, 'ended'));
+      if (status === 'failed') {
+        const child = steps.find(({ name }) => name === 'r.1')?.taskId as string;
+        await port.command('SET', `fixed:${job.name}`, '1');
+        const isJob = (job.program['parts'] as Part[])[1]?.['of'] === 'job';
+        if (plan.repairsChild) await (isJob ? manager.resumeJob(child) : app.history.rerun(child));
+        job.id = await manager.resumeJob(job.id);
+      } else if (length >= plan.cancelsAt) await manager.cancelJob(job.id);
+      else if (status === 'paused') job.id = await manager.resumeJob(job.id);
+      else if (length >= (plan.pausesAt[0] ?? Infinity))
+        await manager.pauseJob(job.id).then(() => plan.pausesAt.shift());
+    };
+    let outages = 0;
+    await until(
+      'all jobs to end',
+      async () => {
+        const open = plans.filter(({ isDone }) => !isDone);
+        for (const plan of open)
+          await operate(plan).catch((error: unknown) => {
+            // The job has ended since it was read.
+            if (!(error instanceof JobConflictError)) throw error;
+          });
+        // An outage lasts for one round of the operator.
+        const isDue = outages < 2 && actions.has(outages === 0 ? 'paused' : 'failed');
+        proxy.refuse(isDue);
+        outages += Number(isDue);
+        return open.length === 0;
+      },
+      TIMEOUT_MS - 60_000,
+    );
+    await until('no message to be left', async () => (await port.command('EXISTS', 'celery', 'unacked')) === 0);
+    for (const { id, name, program, expected } of jobs) {
+      const [job, log] = [await manager.getJob(id), await logOf(name)];
+      const done = effectsIn(log).filter((line) => line.startsWith('does'));
+      expect({ program, done }).toEqual({ program, done: [...new Set(done)] });
+      // Of a cancelled job, only the steps and children that were running can still end.
+      expect(log.slice(log.indexOf('ended')).filter((line) => line.startsWith('does r.2'))).toEqual([]);
+      if (job.status === 'cancelled') continue;
+      expect({ program, outcome: outcomeOf(job), done: done.filter((line) => !line.endsWith('first')) }).toEqual({
+        program,
+        outcome: expected.outcome,
+        done: expected.effects.filter((line) => line.startsWith('does')),
+      });
+    }
+    expect([...actions]).toEqual(expect.arrayContaining(['paused', 'failed', 'cancelled', 'completed']));
+  },
+  TIMEOUT_MS,
+);

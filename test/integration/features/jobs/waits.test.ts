@@ -1,0 +1,291 @@
+/** Jobs that wait for a time, a value or a child, together with the other features. */
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Celeriac, circuitBreaker, TaskHandler, TimeoutError, type JobManager } from '../../../../src/index.ts';
+import { SUSPEND } from '../../../../src/broker/holding/scripts.ts';
+import { WAIT } from '../../../../src/features/jobs/store/scripts.ts';
+import { runTask } from '../../../../src/testing/run-task.ts';
+import { deferred } from '../../../../src/util/async/deferred.ts';
+import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
+import { keyOf, startJobApi, type JobApi } from '../../../support/job-api.ts';
+import { calls, Proxy } from '../../../support/proxy.ts';
+import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { makeDue } from '../../../support/time-passes.ts';
+import { until } from '../../../support/until.ts';
+import { testWorker } from '../../../support/worker.ts';
+
+const server = useRedis();
+const JOB = { bind: true, job: true } as const;
+let api: JobApi;
+let app: Celeriac;
+let manager: JobManager;
+
+beforeEach(async () => {
+  api = await startJobApi(server.freshDb());
+  ({ app, manager } = api);
+});
+
+const work = (concurrency = 2) => testWorker(app, { concurrency }).start();
+const resultOf = (id: string): Promise<unknown> => app.asyncResult(id).get({ timeout: 60 });
+const parked = (count = 1): Promise<void> =>
+  until('the suspension', async () => (await app.broker.command('ZCARD', 'celeriac:parked:celery')) === count);
+const approval = (options = {}) => app.task('approval', { ...JOB, ...options }, (task) => task.waitFor('approval'));
+
+describe('a suspended job', () => {
+  test('says what it waits for, keeps its progress, and is no retry', async () => {
+    const seen: string[] = [];
+    const job = app.task('job', { ...JOB, onRetry: () => void seen.push('onRetry') }, async (task) => {
+      seen.push('run');
+      await task.step('count', () => task.progress(1, 2));
+      try {
+        return await task.waitFor('approval', { timeout: 3600 });
+      } finally {
+        seen.push('finally');
+      }
+    });
+    await work(1);
+    const { id } = await job.applyAsync({ expires: 600 });
+    await parked();
+    const step = { name: 'approval', kind: 'value', until: expect.any(String) };
+    expect(await manager.getJob(id)).toMatchObject({
+      status: 'running',
+      progress: { current: 1 },
+      waiting: { steps: [step], until: expect.any(String) },
+    });
+    expect((await api.ask(keyOf('root'), 'GET', `/jobs/${id}`)).body).toMatchObject({ waiting: { steps: [step] } });
+    expect((await app.why(id)).summary).toContain('step "approval" waits for a value');
+    await expect(app.control.reschedule(id, { countdown: 0 })).rejects.toThrow('wait');
+
+    // A needless wake-up costs a check, but no run.
+    await makeDue(app.broker);
+    await until(
+      'the check',
+      async () => (await app.broker.command('ZCOUNT', 'celeriac:parked:celery', 2, '+inf')) === 1,
+    );
+    expect(await manager.sendToJob(id, 'approval', { by: 'ann' })).toEqual({
+      jobId: id,
+      isAwaited: true,
+      isRepeated: false,
+    });
+    expect(await resultOf(id)).toEqual({ by: 'ann' });
+    expect(seen).toEqual(['run', 'run', 'finally']);
+    expect(api.lines.filter((line) => /retry|^WARNING Task/u.test(line))).toEqual([]);
+  });
+
+  test('sleeps and goes on, although it was acknowledged early', async () => {
+    const job = app.task('job', { bind: true }, async (task) => {
+      const startedAt = await task.step('now', () => Date.now());
+      await task.sleep('nap', 0.5);
+      return Date.now() - startedAt;
+    });
+    await work();
+    expect(await resultOf((await job.delay()).id)).toBeGreaterThanOrEqual(500);
+  });
+
+  test('throws TimeoutError in each run after its deadline, and says that a value is late', async () => {
+    const job = app.task('job', JOB, async (task) => {
+      const first = await task
+        .waitFor('first', { timeout: 0.3 })
+        .catch((error: unknown) => error instanceof TimeoutError);
+      return [first, await task.waitFor('second')];
+    });
+    await work();
+    const { id } = await job.delay();
+    await until('the second wait', async () => (await manager.getJob(id)).waiting?.steps[0]?.name === 'second');
+    expect(await manager.sendToJob(id, 'first', 'late')).toMatchObject({ isAwaited: false });
+    await manager.sendToJob(id, 'second', 2);
+    expect(await resultOf(id)).toEqual([true, 2]);
+  });
+
+  test('releases its permit, but keeps its unique key and its place in the order', async () => {
+    const started: string[] = [];
+    const define = (name: string, options: object) =>
+      app.task(name, { ...JOB, ...options }, async (task, n: number) => {
+        await task.step('start', () => started.push(`${name} ${n}`));
+        return task.waitFor('go');
+      });
+    const limited = define('limited', { limits: { concurrency: 1 } });
+    const ordered = define('ordered', { limits: { concurrency: 1, keepOrder: true } });
+    const unique = define('unique', { unique: {}, acksLate: false });
+    await work();
+    const [first] = [await ordered.delay(1), await ordered.delay(2), await limited.delay(1), await limited.delay(2)];
+    await unique.delay(1);
+    await parked(4);
+    await expect((await unique.delay(1)).get({ timeout: 60 })).rejects.toThrow('duplicate');
+    expect(started.sort()).toEqual(['limited 1', 'limited 2', 'ordered 1', 'unique 1']);
+    await manager.sendToJob(first.id, 'go', null);
+    await until('the next in order', () => started.includes('ordered 2'));
+  });
+
+  test('runs again with more time if plain code beside its wait goes on', async () => {
+    const job = app.task('job', JOB, (task) => Promise.race([task.sleep('deadline', 3600), sleep(400, 'done')]));
+    await work();
+    expect(await resultOf((await job.delay()).id)).toBe('done');
+  });
+
+  test('rolls back its resources, and leaves a circuit breaker usable', async () => {
+    const log: string[] = [];
+    const connection = {
+      open: () => log.push('open'),
+      commit: () => void log.push('commit'),
+      rollback: () => void log.push('rollback'),
+    };
+    const breaker = circuitBreaker('bank', { failures: 1 });
+    const job = app.task('job', JOB, async (task) => {
+      await task.resource(connection);
+      return breaker.run(() => task.waitFor('go'));
+    });
+    await work();
+    const { id } = await job.delay();
+    await parked();
+    await manager.sendToJob(id, 'go', 1);
+    expect(await resultOf(id)).toBe(1);
+    expect(log).toEqual(['open', 'rollback', 'open', 'commit']);
+  });
+});
+
+describe('a value', () => {
+  test('may come early, and only the first one counts', async () => {
+    const { id } = await approval().delay();
+    expect(await manager.sendToJob(id, 'approval', true)).toMatchObject({ isAwaited: false, isRepeated: false });
+    expect(await manager.sendToJob(id, 'approval', true)).toMatchObject({ isRepeated: true });
+    await expect(manager.sendToJob(id, 'approval', false)).rejects.toThrow('another value');
+    await expect(manager.sendToJob(id, 'large', 'x'.repeat(65_536))).rejects.toThrow('64 KiB');
+    await expect(manager.sendToJob('unknown', 'approval', true)).rejects.toMatchObject({ name: 'JobNotFoundError' });
+    await work();
+    expect(await resultOf(id)).toBe(true);
+    await expect(manager.sendToJob(id, 'other', 1)).rejects.toThrow('completed');
+  });
+
+  test.each(['before', 'after'])(
+    'that comes %s the record of the wait is not missed by a worker that is cut off after it has parked the job',
+    async (when) => {
+      const proxy = await Proxy.start(app.config.brokerUrl as string);
+      const lost = autoClose(new Celeriac('lost', { brokerUrl: proxy.url, resultBackend: proxy.url }));
+      lost.configure({ logger: keepingLogger() });
+      lost.task('approval', JOB, (task) => task.waitFor('approval'));
+      await testWorker(lost, { nodename: 'lost@h' }).start();
+      onCleanup(() => proxy.refuse(false));
+      // This loads the scripts, so that the proxy holds the calls that take effect.
+      await approval().delay();
+      await parked();
+      const holding = proxy.hold('command', calls(when === 'before' ? WAIT : SUSPEND));
+      const { id } = await app.sendTask('approval');
+      const held = await holding;
+      await manager.sendToJob(id, 'approval', when);
+      const parking = proxy.hold('reply', calls(SUSPEND));
+      held.pass();
+      await parking;
+      proxy.refuse(true);
+      await work();
+      expect(await resultOf(id)).toBe(when);
+    },
+  );
+
+  test('follows a resume', async () => {
+    const job = approval();
+    await work();
+    const { id } = await job.delay();
+    await parked();
+    await manager.pauseJob(id);
+    await until('the pause', async () => (await app.asyncResult(id).state()) === 'PAUSED');
+    const next = await manager.resumeJob(id);
+    expect(await manager.sendToJob(id, 'approval', 7)).toMatchObject({ jobId: next });
+    expect(await resultOf(id)).toBe(7);
+  });
+
+  test('comes over HTTP only from an admin, by any route', async () => {
+    approval();
+    await work();
+    const id = await api.create(keyOf('alice'), { task_name: 'approval' });
+    const [path, args] = [`/jobs/${id}/values`, [id, 'approval', 'alice']];
+    expect((await api.ask(keyOf('alice'), 'POST', path, { name: 'approval', value: 'alice' })).status).toBe(403);
+    expect((await api.ask(keyOf('alice'), 'POST', '/jobs', { task_name: 'celeriac.send_to_job', args })).status).toBe(
+      403,
+    );
+    expect((await api.ask(keyOf('root'), 'POST', path, { name: 'approval', value: 'root' })).status).toBe(200);
+    expect(await resultOf(id)).toBe('root');
+    expect(api.lines.filter((line) => /root.*send|send.*root/u.test(line))).toHaveLength(1);
+  });
+
+  test('reaches a job through the built-in task, even before the job is known', async () => {
+    const job = approval();
+    await work();
+    const sending = await app.sendTask('celeriac.send_to_job', { args: ['later', 'approval', 5] });
+    await until('the retry', async () => (await sending.state()) === 'RETRY');
+    expect(await resultOf((await job.applyAsync({ taskId: 'later' })).id)).toBe(5);
+  });
+});
+
+describe('a child', () => {
+  test('has the owner of its parent, and is cancelled when the call times out', async () => {
+    const child = approval();
+    app.task('parent', JOB, (task) => task.call('child', child.s(), { timeout: 0.5 }));
+    await work();
+    const id = await manager.createJob('parent', { userId: 'ann' });
+    await expect(resultOf(id)).rejects.toThrow('has timed out');
+    const childId = (await manager.getJob(id)).steps?.[0]?.taskId as string;
+    await until('the cancel', async () => (await manager.getJob(childId)).status === 'cancelled');
+    expect((await manager.getJob(childId)).userId).toBe('ann');
+  });
+
+  test('is not cancelled with a parent that has only joined it', async () => {
+    const release = deferred<string>();
+    const shared = app.task('shared', { job: true, unique: { onDuplicate: 'join' } }, () => release.promise);
+    const parent = app.task('parent', JOB, (task) => task.call('shared', shared.s()));
+    await work(3);
+    const first = await shared.delay();
+    await until('the start', async () => (await manager.getJob(first.id)).status === 'running');
+    const { id } = await parent.delay();
+    await until('the wait', async () => (await manager.getJob(id)).waiting != null);
+    await manager.cancelJob(id);
+    await expect(resultOf(id)).rejects.toThrow('revoked');
+    release.resolve('done');
+    expect(await resultOf(first.id)).toBe('done');
+  });
+
+  test('stores its result after it has replaced itself with a task that ignores results', async () => {
+    const heir = app.task('heir', { ignoreResult: true }, () => 'inherited');
+    const child = app.task('child', { bind: true }, (task) => task.replace(heir.s()));
+    const parent = app.task('parent', JOB, (task) => task.call('child', child.s()));
+    await work();
+    expect(await resultOf((await parent.delay()).id)).toBe('inherited');
+  });
+
+  test('must be called with the same arguments in each run', async () => {
+    const child = app.task('child', (value: number) => value);
+    const parent = app.task('parent', JOB, (task) =>
+      task.call('child', child.s(Math.random()).set({ countdown: 0.5 })),
+    );
+    await work();
+    await expect(resultOf((await parent.delay()).id)).rejects.toThrow('other arguments');
+  });
+});
+
+describe('without a worker', () => {
+  test('runTask supplies results and values, and skips sleeps', async () => {
+    const job = app.task('job', JOB, async (task) => {
+      await task.sleep('week', 7 * 86_400);
+      const late = await task.waitFor('late').catch((error: unknown) => String(error));
+      return [await task.call('load', app.signature('load')), await task.waitFor('approval'), late];
+    });
+    const steps = { load: 1, approval: true, late: new TimeoutError('too late') };
+    expect((await runTask(job, { steps })).result).toEqual([1, true, 'TimeoutError: too late']);
+  });
+
+  test('a task class keeps its own methods call, sleep and waitFor', async () => {
+    class Own extends TaskHandler {
+      call = (): string => 'call';
+      sleep(): string {
+        return 'sleep';
+      }
+      waitFor(): string {
+        return 'waitFor';
+      }
+      run(): string[] {
+        return [this.call(), this.sleep(), this.waitFor()];
+      }
+    }
+    expect((await runTask(app.task('own', {}, Own))).result).toEqual(['call', 'sleep', 'waitFor']);
+  });
+});
