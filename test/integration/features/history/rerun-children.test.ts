@@ -20,9 +20,9 @@ async function shop() {
     if (!bank.isUp) throw new Error('the bank is down');
     return bank.charges.push(order);
   });
-  const order = app.task('order', { bind: true }, (task, id: string) => task.step('charge', charge.s(id)));
-  const basket = app.task('basket', { bind: true }, (task, id: string) => task.step('order', order.s(id)));
-  const job = app.task('job', { bind: true, job: true }, (task, id: string) => task.step('charge', charge.s(id)));
+  const order = app.task('order', { bind: true }, (task, id: string) => task.call('charge', charge.s(id)));
+  const basket = app.task('basket', { bind: true }, (task, id: string) => task.call('order', order.s(id)));
+  const job = app.task('job', { bind: true, job: true }, (task, id: string) => task.call('charge', charge.s(id)));
   app.task('down', () => Promise.reject(new Error('still down')));
   autoClose(await startTestWorker(app, { concurrency: 4 }));
   /** Waits for this many failures, and returns their ids by task name. */
