@@ -21,7 +21,7 @@ import { Group } from './group.ts';
 import { pipe } from './pipe.ts';
 import { asSignature, Signature } from './signature.ts';
 import { isObjectNotArray, listOf } from '../util/values/objects.ts';
-import { AWAITED_HEADER } from '../protocol/job-message.ts';
+import { isChildId } from '../protocol/child-ids.ts';
 import { nested } from './nesting.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 
@@ -114,10 +114,8 @@ function describe(id: string, replacement: Signature, { canvas, config }: Runnin
 function setHeirHeaders(request: TaskRequest, replacement: Signature, features: readonly ReplacementHooks[]): void {
   const options = heirOf(request.id, replacement)?.options;
   if (options === undefined) return;
-  if (request.headers[AWAITED_HEADER] === true) {
-    options['ignore_result'] = false;
-    options['headers'] = { ...(isObjectNotArray(options['headers']) && options['headers']), [AWAITED_HEADER]: true };
-  }
+  // A step waits for this result.
+  if (isChildId(request.id)) options['ignore_result'] = false;
   for (const feature of features) {
     const headers = feature.heirHeaders?.(request, isObjectNotArray(options['headers']) ? options['headers'] : {});
     if (headers !== undefined) options['headers'] = headers;

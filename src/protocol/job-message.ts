@@ -16,8 +16,6 @@ type Fields = Readonly<Record<string, unknown>>;
 export const RESUMES_HEADER = 'celeriac_resumes';
 /** Header of a call that a job's step has sent. If the called task is a job, it gets this owner. */
 export const OWNER_HEADER = 'celeriac_owner';
-/** Marks a call whose result a step waits for, so that a task that replaces it stores its result too. */
-export const AWAITED_HEADER = 'celeriac_awaited';
 export const METADATA_HEADER = 'metadata';
 export const METADATA_KEYWORD = '_job_metadata';
 export const ORIGINAL_KEYWORD = 'original_job_id';

@@ -101,6 +101,8 @@ const SAME_FAILURE_MS = 5000;
 const DRY_RUNS_AT_ONCE = 10;
 /** An excerpt transfers all events again, so a process that needs more than this is better off with a whole copy. */
 const EXCERPTS_PER_MINUTE = 10;
+const ABANDONED_ADVICE =
+  'the step that called it has called it anew, or no longer waits for it. If its work is still missing, run it again alone';
 const REPEATED_ADVICE =
   'the task that sent it runs again, or has done so, and calls it anew. If it does not, run this task again by itself';
 const REPEATED_NOTE = 'The task that sent it has run again since, and may have had this work done already.';
@@ -316,7 +318,8 @@ export class TaskHistory {
 
   /**
    * Reruns the tasks with the given ids, or all failed tasks that match a filter (oldest first). It refuses a task whose
-   * sender runs again too, or has since it failed, because that sends its calls anew. A single id is exempt.
+   * sender runs again too, or has since it failed, because that sends its calls anew, and a call for which its step no
+   * longer waits. A single id is exempt.
    */
   async rerunAll(choice: readonly string[] | TaskFilter, options: RerunOptions = {}): Promise<RerunReport> {
     checkNames('rerunAll', arguments, RERUN_OPTIONS, 1);
@@ -333,10 +336,11 @@ export class TaskHistory {
     const sentIds = new Set<string>();
     const isSingle = Array.isArray(choice) && ids.length === 1;
     const isRepeated = (taskId: string): boolean => senders.isRepeated(taskId, sentIds);
-    const leftOut = (taskId: string): (typeof refused)[number] | null =>
-      !isSingle && isRepeated(taskId)
-        ? { taskId, reason: `task ${taskId} cannot run again with others: ${REPEATED_ADVICE}` }
-        : null;
+    const leftOut = (taskId: string): (typeof refused)[number] | null => {
+      if (isSingle || !(isRepeated(taskId) || senders.isAbandoned(taskId))) return null;
+      const advice = isRepeated(taskId) ? REPEATED_ADVICE : ABANDONED_ADVICE;
+      return { taskId, reason: `task ${taskId} cannot run again with others: ${advice}` };
+    };
     const sent: Rerun[] = [];
     const refused: { taskId: string; reason: string }[] = [];
     const needScope: string[] = [];

@@ -5,8 +5,10 @@
 import { Flags } from '../../features/history/flags.ts';
 import type { HistoryKeys } from '../../features/history/keys.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
-import { jobKeysAt } from '../../features/jobs/store/keys.ts';
+import { awaitedCalls } from '../../features/jobs/store/children.ts';
+import { jobKeys, jobKeysAt } from '../../features/jobs/store/keys.ts';
 import { JobStore } from '../../features/jobs/store/store.ts';
+import { isChildId } from '../../protocol/child-ids.ts';
 import { storedStates } from '../state/stored-state.ts';
 import type { HistoryPorts } from './ports.ts';
 
@@ -15,6 +17,8 @@ export interface Senders {
   readonly order: readonly string[];
   /** Returns true if one of the task's senders is among `sent`, or has run again since the task failed. */
   isRepeated(taskId: string, sent: ReadonlySet<string>): boolean;
+  /** Returns true if a step has called the task, and would no longer take its outcome. */
+  isAbandoned(taskId: string): boolean;
 }
 
 export async function sendersOf(
@@ -29,9 +33,11 @@ export async function sendersOf(
   );
   const senders = new Map(ids.map((id) => [id, ancestorsOf(id)]));
   const all = [...new Set([...senders.values()].flat())];
-  const [rerunAt, replacedJobs] = await Promise.all([
+  const parents = new Set(ids.flatMap((id) => (isChildId(id) ? (parentOf(id) ?? []) : [])));
+  const [rerunAt, replacedJobs, awaited] = await Promise.all([
     new Flags(ports.redis, ports.historyKeys).read('rerun', all),
     jobsThatRanAgain(ports, all),
+    callsAwaitedBy(ports, [...parents]),
   ]);
   const order = new Set<string>();
   for (const [id, ancestors] of senders) {
@@ -46,15 +52,30 @@ export async function sendersOf(
         (id) => sent.has(id) || replacedJobs.has(id) || Number(rerunAt.get(id)) > failedAtMs,
       );
     },
+    isAbandoned: (taskId) => isChildId(taskId) && parentOf(taskId) !== undefined && !awaited.has(taskId),
   };
+
+  function parentOf(id: string): string | undefined {
+    return known(id)?.parentId ?? stored.get(id)?.parentId ?? undefined;
+  }
 
   /** Returns the nearest first. The root is named even if the history lacks a task in between. */
   function ancestorsOf(id: string): string[] {
     const line = new Set([id]);
     // The loop also visits what it adds. A task can be its own parent, after a retry or a replacement.
-    for (const each of line) line.add(known(each)?.parentId ?? stored.get(each)?.parentId ?? id);
+    for (const each of line) line.add(parentOf(each) ?? id);
     return [...line.add(known(id)?.rootId ?? id)].slice(1);
   }
+}
+
+async function callsAwaitedBy({ backend, config }: HistoryPorts, parents: readonly string[]): Promise<Set<string>> {
+  const awaited = new Set<string>();
+  // One at a time, because a journal can be large.
+  for (const id of parents) {
+    const fields = await (await backend()).values.getFields(jobKeys(config).results(id));
+    for (const call of awaitedCalls(fields)) awaited.add(call);
+  }
+  return awaited;
 }
 
 /** Returns the jobs that were restarted, or were resumed after a failure, which sends their failed calls anew. */

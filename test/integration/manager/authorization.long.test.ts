@@ -33,6 +33,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   restartJob: 'owner',
   cancelJob: 'owner',
   deleteJob: 'owner',
+  sendToJob: 'admin',
   listTasks: 'known',
   listQueues: 'known',
   listWorkers: 'known',
@@ -157,11 +158,12 @@ async function statusOf({ id, method, path }: Operation, { headers }: Caller, ow
     ? await api.manager.createJob('x', { countdown: 3600, ...(owner === null ? {} : { userId: owner }) })
     : '';
   const query = id === 'listJobs' && owner !== null ? `?user_id=${owner}` : '';
-  const body = id === 'createJob' ? { body: JSON.stringify({ task_name: 'x', user_id: owner ?? 'nobody' }) } : {};
+  const input = { createJob: { task_name: 'x', user_id: owner ?? 'nobody' }, sendToJob: { name: 'approval' } }[id];
+  const body = input === undefined ? {} : { body: JSON.stringify(input) };
   const asked = new AbortController();
   const response = await fetch(`${api.server.url}/api/v1${path.replace('{id}', job)}${query}`, {
     method,
-    headers: { ...headers, ...(id === 'createJob' ? { 'content-type': 'application/json' } : {}) },
+    headers: { ...headers, ...(input === undefined ? {} : { 'content-type': 'application/json' }) },
     signal: asked.signal,
     ...body,
   });

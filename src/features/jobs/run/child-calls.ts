@@ -2,12 +2,12 @@
  * Runs a step as another task, its *child*. The journal has each step's calls in the order of its starts, so that a later
  * run sees the same failures in the same order, and then waits for the call that is still open.
  */
-import { randomUUID } from 'node:crypto';
 import type { Backend } from '../../../backend/backend.ts';
 import type { TaskCall } from '../../../canvas/canvas-app.ts';
 import type { AnySignature } from '../../../canvas/signature.ts';
 import type { CoreApp } from '../../../client/app.ts';
 import { BackendError, IllegalStateError, TimeoutError } from '../../../errors.ts';
+import { newChildId } from '../../../protocol/child-ids.ts';
 import { readWireException, toWireException } from '../../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../../protocol/result-meta.ts';
 import { FAILURE, PENDING, READY_STATES, SUCCESS } from '../../../protocol/states.ts';
@@ -240,7 +240,7 @@ export class ChildCalls {
 
   #newCall(signature: AnySignature): ChildCall {
     const [dueMs, hash] = [dueTimeOf(signature), this.#hashOf(signature)];
-    return { id: randomUUID(), isSent: false, dueMs, hash, ...attemptOf(this.#task.request) };
+    return { id: newChildId(), isSent: false, dueMs, hash, ...attemptOf(this.#task.request) };
   }
 
   #hashOf({ task, args, kwargs }: AnySignature): string {
@@ -261,7 +261,7 @@ export class ChildCalls {
 
 /** Returns a call that has failed with this error, for tests. */
 export function failedCall(error: Error, retries: number): ChildCall {
-  const call = { id: randomUUID(), isSent: true, dueMs: Date.now(), retries };
+  const call = { id: newChildId(), isSent: true, dueMs: Date.now(), retries };
   if (error instanceof TimeoutError) return { ...call, failure: 'timeout', isPastDeadline: true };
   return { ...call, failure: { status: FAILURE, result: toWireException(error), traceback: null } };
 }

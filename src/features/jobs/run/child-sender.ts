@@ -3,7 +3,7 @@ import { SEND_MARK } from '../../../broker/routing/send-marks.ts';
 import type { AnySignature, TaskSignature } from '../../../canvas/signature.ts';
 import { appParts, type CoreApp } from '../../../client/app.ts';
 import { toWireException } from '../../../protocol/exceptions.ts';
-import { AWAITED_HEADER, OWNER_HEADER } from '../../../protocol/job-message.ts';
+import { OWNER_HEADER } from '../../../protocol/job-message.ts';
 import type { TaskMeta } from '../../../protocol/result-meta.ts';
 import { FAILURE } from '../../../protocol/states.ts';
 import { partsOf, type TaskContext } from '../../../tasks/context/context.ts';
@@ -53,7 +53,6 @@ export class ChildSender {
       ...(owner && { [OWNER_HEADER]: owner }),
       ...own,
       ...next?.headers,
-      [AWAITED_HEADER]: true,
       [SEND_MARK]: mark,
     };
     let result;

@@ -36,6 +36,17 @@ export async function openCalls(
   return open;
 }
 
+/** Returns the calls whose outcome a step would still take: the open ones, and the failed ones that no later call has replaced. */
+export function awaitedCalls(fields: Readonly<Record<string, string>>): string[] {
+  return Object.entries(fields).flatMap(([field, text]) => {
+    const prefix = [NOTE_PREFIXES.calls, NOTE_PREFIXES.former].find((each) => field.startsWith(each));
+    const name = field.slice(prefix?.length);
+    if (prefix === undefined || RESULT_PREFIX + name in fields) return [];
+    const call = lastCall(fields[NOTE_PREFIXES.calls + name] ?? '[]') ?? lastCall(`[${text}]`);
+    return call === undefined ? [] : [call.id];
+  });
+}
+
 /**
  * Revokes calls, and cancels those that are jobs. Their workers then cancel their children in turn. A plain task that has
  * started runs on, because it has no point at which it can safely stop.

@@ -23,6 +23,8 @@ async function shop() {
   const order = app.task('order', { bind: true }, (task, id: string) => task.call('charge', charge.s(id)));
   const basket = app.task('basket', { bind: true }, (task, id: string) => task.call('order', order.s(id)));
   const job = app.task('job', { bind: true, job: true }, (task, id: string) => task.call('charge', charge.s(id)));
+  const retried = { bind: true, job: true, autoretryFor: [Error], maxRetries: 1, defaultRetryDelay: 0 } as const;
+  app.task('patient', retried, (task) => task.call('charge', charge.s('a')));
   app.task('down', () => Promise.reject(new Error('still down')));
   autoClose(await startTestWorker(app, { concurrency: 4 }));
   /** Waits for this many failures, and returns their ids by task name. */
@@ -81,4 +83,19 @@ test('a task that fails after the rerun of its sender is rerun', async () => {
   await app.history.rerunAll({});
   await until('the next failure', async () => (await app.history.list({ state: 'FAILURE', name: 'down' })).total === 1);
   expect((await app.history.rerunAll({}, { dryRun: true })).sent).toMatchObject([{ taskName: 'down' }]);
+});
+
+test('a bulk rerun leaves out the calls that a retry of their parent has replaced', async () => {
+  const { app, bank, charge, failures } = await shop();
+  const { id } = await app.sendTask('patient');
+  await failures(3);
+  bank.isUp = true;
+  const manager = autoClose(new JobManager(app));
+  const last = (await manager.getJob(id)).steps?.[0]?.taskId as string;
+  expect(await app.history.rerunAll({ name: charge.name })).toMatchObject({
+    sent: [{ taskId: last }],
+    refused: [{ reason: expect.stringContaining('no longer waits') }],
+  });
+  await app.asyncResult(await manager.resumeJob(id)).get();
+  expect(bank.charges).toEqual(['a']);
 });
