@@ -51,7 +51,10 @@ export class Outages {
       access.resolve(await access.attempt());
     } catch (error) {
       access.isInFlight = false;
-      if (isBackendOutage(error)) return this.#retrySoon();
+      if (isBackendOutage(error)) {
+        this.#retrySoon();
+        return;
+      }
       access.reject(error);
     }
     this.#open.delete(access);

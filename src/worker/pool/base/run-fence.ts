@@ -32,7 +32,7 @@ export class RunFence {
   /** The number of state updates of each run that has had to wait with one. */
   readonly #updates = new WeakMap<Request, number>();
   #nextCheck: Promise<void> | undefined;
-  #connecting: Promise<void> | undefined;
+  #isConnecting = false;
 
   constructor(ports: () => RunFencePorts) {
     this.#ports = ports;
@@ -69,10 +69,11 @@ export class RunFence {
     if (!isMember) return false;
     if (backend.redis?.isReady !== false) return !isAcknowledged && !hasValidLease;
     // A connection that has given up opens again only on demand.
-    this.#connecting ??= backend.redis
-      .connect()
-      .catch(() => undefined)
-      .finally(() => (this.#connecting = undefined));
+    if (!this.#isConnecting) {
+      const done = (): boolean => (this.#isConnecting = false);
+      this.#isConnecting = true;
+      backend.redis.connect().then(done, done);
+    }
     return true;
   }
 
