@@ -121,9 +121,9 @@ test(
     let worker: RunningWorker | undefined;
     const answers = new Map<string, string>();
     for (const [, language, code = ''] of page.matchAll(/^```(\w+)\n([^]*?)^```/gm)) {
-      const [, file] = /^# (\S+\.py)\n/.exec(code) ?? [];
-      if (language === 'python' && file !== undefined) writeFileSync(join(cwd, file), code);
-      if (language === 'ts') expect(readFileSync(join(cwd, 'tasks.ts'), 'utf8')).toContain(code);
+      const [, file] = /^(?:#|\/\/) (\S+\.(?:py|ts))\n/.exec(code) ?? [];
+      if (file !== undefined) writeFileSync(join(cwd, file), code);
+      else if (language === 'ts') expect(readFileSync(join(cwd, 'tasks.ts'), 'utf8')).toContain(code);
       if (language !== 'sh') continue;
       for (const line of code.trim().split('\n')) {
         if (line.startsWith('cd ')) cwd = resolve(cwd, line.slice(3));
@@ -132,6 +132,7 @@ test(
       }
     }
     expect(answers.get('npm test')).toMatch(/pass 2/);
+    expect(answers.get('npx tsx caller.ts')).toBe('4');
     expect(answers.get('venv/bin/python caller.py')).toBe('4');
     expect(answers.get("npx celeriac call tasks.add -a '[2, 2]' --wait")).toBe('4');
     // npm passes TERM on, and the script begins with `exec`.
