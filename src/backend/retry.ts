@@ -41,11 +41,15 @@ const OUTAGE = Symbol.for('celeriac.outage');
 
 /** Returns the error of an operation that would succeed if the server were available. */
 export function outageError(message: string, cause?: unknown): BackendError {
-  return Object.defineProperty(new BackendError(message, { cause }), OUTAGE, { value: true });
+  return markOutage(new BackendError(message, { cause }));
+}
+
+export function markOutage<Thrown extends Error>(error: Thrown): Thrown {
+  return Object.defineProperty(error, OUTAGE, { value: true });
 }
 
 export function isBackendOutage(error: unknown): boolean {
-  return isOutage(error) || (error instanceof BackendError && OUTAGE in error);
+  return isOutage(error) || (error instanceof Error && OUTAGE in error);
 }
 
 export function retriesExhausted(attempts: number, reason: string): string {

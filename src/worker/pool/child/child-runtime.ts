@@ -4,7 +4,7 @@
  * own connections, which are opened on first use.
  */
 import { keyValueOf } from '../../../backend/key-value.ts';
-import { isBackendOutage, outageError } from '../../../backend/retry.ts';
+import { isBackendOutage, markOutage } from '../../../backend/retry.ts';
 import type { CoreApp } from '../../../client/app.ts';
 import { baseRuntime } from '../../../client/local-runtime.ts';
 import { CeleriacError, ERROR_CLASSES } from '../../../errors.ts';
@@ -76,8 +76,7 @@ export function callErrorOf(error: unknown): CallError {
 
 /** Restores the error's class too, so that `instanceof` gives the same answer in every pool. */
 function errorOf({ code, name, message, isOutage }: CallError): Error {
-  if (isOutage) return outageError(message);
   const error = code === null ? new Error(message) : new CeleriacError(code, message);
   if (code !== null) Object.setPrototypeOf(error, (ERROR_CLASSES[name] ?? CeleriacError).prototype);
-  return Object.assign(error, { name });
+  return Object.assign(isOutage ? markOutage(error) : error, { name });
 }

@@ -80,7 +80,7 @@ test('an abort ends the wait for Redis', async () => {
   const { proxy, openGate } = await startJob(
     async (task, gate) => {
       await gate();
-      await task.checkpoint.save(1).catch(thrown.resolve);
+      await task.checkpoint.save(1).catch((error: unknown) => thrown.resolve(error));
     },
     { softTimeLimit: 2 },
   );

@@ -138,8 +138,8 @@ test(
       const [{ status, steps = [] }, { length }] = await Promise.all([manager.getJob(job.id), logOf(job.name)]);
       actions.add(status);
       plan.isDone = status === 'completed' || (status === 'cancelled' && (await app.asyncResult(job.id).ready()));
-      if (plan.isDone) return void (await port.command('RPUSH', `did:${job.name}`, 'ended'));
-      if (status === 'failed') {
+      if (plan.isDone) await port.command('RPUSH', `did:${job.name}`, 'ended');
+      else if (status === 'failed') {
         const child = steps.find(({ name }) => name === 'r.1')?.taskId as string;
         await port.command('SET', `fixed:${job.name}`, '1');
         const isJob = (job.program['parts'] as Part[])[1]?.['of'] === 'job';
