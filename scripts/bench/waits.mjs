@@ -1,7 +1,7 @@
 /**
  * Measures what a job costs that waits for Python children or sleeps (docs/contributing/performance.md): its Redis commands,
  * its runs, and the delay between the end of its wait and its last run. Commands include the children's and those inside
- * scripts, less those of the idle workers.
+ * scripts, less those of idle workers whose queue has one task with a distant ETA.
  *
  * Usage, after a build: node scripts/bench/waits.mjs
  * It needs a Python with Celery, such as that of the tests, and takes six minutes.
@@ -87,6 +87,8 @@ try {
   );
   const died = Promise.race(workers.map((worker) => worker.untilDeath()));
   await Promise.race([runJob([1, 2]), died]);
+  // A worker looks for due messages more often as long as any is parked, however many there are.
+  await app.sendTask('parent', { args: [0, 0], queue: 'node', countdown: 86_400 });
   const idle = await counted(() => sleep(IDLE_SECONDS * 1000));
   const idleRate = idle.commands / idle.seconds;
 

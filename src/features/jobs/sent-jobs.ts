@@ -1,6 +1,6 @@
 /**
  * Registers a job right after its send, so that its caller can read, pause and cancel it at once. It is the write that a
- * worker makes on arrival (worker/job-admission.ts), and only the first of the two takes effect. So a sender that dies
+ * worker makes on arrival (worker/job-gate.ts), and only the first of the two takes effect. So a sender that dies
  * before it, or cannot make it, loses nothing.
  */
 import { chooseBackend } from '../../backend/choice.ts';
