@@ -5,6 +5,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { SoftTimeLimitExceeded } from '../../../errors.ts';
+import { never } from '../../../tasks/context/cut.ts';
 import { isPause, isRetry, isSuspension } from '../../../tasks/outcome/predicates.ts';
 import type { Activity } from './activity.ts';
 
@@ -14,6 +15,7 @@ export interface BlockPorts {
   readonly onEarlyReturn: (step: Activity) => void;
   /** Returns a promise that never settles if the run was cut off, and otherwise undefined. */
   readonly stopIfCutOff: () => Promise<never> | undefined;
+  readonly isCutOff: () => boolean;
 }
 
 /** Where code is running. */
@@ -114,15 +116,23 @@ export class Block {
     return current.run({ block: this, activity }, work);
   }
 
+  /** Call this when the block's code has returned. If the run is suspended meanwhile, it never settles. */
+  async awaitSteps(): Promise<void> {
+    const { onEarlyReturn, isCutOff } = this.#ports;
+    await this.activity.awaitStepsAfterReturn(onEarlyReturn);
+    // A suspension abandons the open calls. They have not ended, and neither has this block.
+    if (isCutOff()) await never();
+  }
+
   /** Runs the code of a step or item. Rejects unless that code has run to its end. */
   async run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
-    const { signal, onEarlyReturn, stopIfCutOff } = this.#ports;
+    const { signal, stopIfCutOff } = this.#ports;
     const { activity } = this;
     try {
       const result = await this.enter(activity, work);
       const stopped = stopIfCutOff();
       if (stopped !== undefined) return await stopped;
-      if (activity.hasChildren) await activity.awaitStepsAfterReturn(onEarlyReturn);
+      if (activity.hasChildren) await this.awaitSteps();
       // Many libraries end early and quietly when their signal aborts.
       if (signal.aborted) this.interrupt(signal.reason);
       if (this.#interruption !== undefined) throw this.#interruption as unknown;

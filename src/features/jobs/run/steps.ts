@@ -4,7 +4,7 @@
  * progress of another.
  */
 import { IllegalStateError } from '../../../errors.ts';
-import { untilCut } from '../../../tasks/context/cut.ts';
+import { cutReason, untilCut } from '../../../tasks/context/cut.ts';
 import { isInHook, isLate } from '../../../tasks/context/write-guard.ts';
 import { describeReason, isPause, isRetry, isSuspension } from '../../../tasks/outcome/predicates.ts';
 import type { Activity } from './activity.ts';
@@ -50,6 +50,7 @@ export class Steps {
         signal: task.signal,
         onEarlyReturn: (step) => this.#warnOfReturn(step),
         stopIfCutOff: () => waits.stopIfCutOff(),
+        isCutOff: () => cutReason(task) !== undefined && !isInHook(task),
       },
       waits.root,
     );
@@ -129,8 +130,7 @@ export class Steps {
   async afterReturn(): Promise<void> {
     const { task, journal } = this.#ports;
     const { activity } = this.#root;
-    if (activity.hasChildren)
-      await untilCut(task, () => activity.awaitStepsAfterReturn((step) => this.#warnOfReturn(step)));
+    if (activity.hasChildren) await untilCut(task, () => this.#root.awaitSteps());
     const interruption = this.#interruptionOfRun();
     if (interruption !== undefined) throw interruption as unknown;
     this.#waits.close();

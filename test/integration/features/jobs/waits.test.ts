@@ -252,6 +252,24 @@ describe('a child', () => {
     expect(await resultOf((await parent.delay()).id)).toBe('inherited');
   });
 
+  test.each(['handler', 'step'])('that has lost a race is awaited by its %s without a slot', async (place) => {
+    let runs = 0;
+    const [slow, fast] = [approval(), app.task('fast', () => 'fast')];
+    const parent = app.task('parent', JOB, (task) => {
+      runs += 1;
+      const race = () => Promise.race([task.call('slow', slow.s()), task.call('fast', fast.s())]);
+      return place === 'step' ? task.step('race', race) : race();
+    });
+    await work(3);
+    const { id } = await parent.delay();
+    await until('the wait for the loser', async () => (await manager.getJob(id)).waiting?.steps.length === 1);
+    const before = runs;
+    await manager.sendToJob((await manager.getJob(id)).waiting?.steps[0]?.taskId as string, 'approval', 'slow');
+    expect(await resultOf(id)).toBe('fast');
+    expect(runs).toBe(before + 1);
+    expect(api.lines.filter((line) => line.includes('went on'))).toEqual([]);
+  });
+
   test('must be called with the same arguments in each run', async () => {
     const child = app.task('child', (value: number) => value);
     const parent = app.task('parent', JOB, (task) =>
