@@ -228,7 +228,6 @@ export class JobManager {
       return job;
     }
     await store.cancel(id);
-    await store.revokeChildren(id);
     // Read the job again now that it is marked as canceled in Redis. That mark blocks any further pause or resume, so
     // unlike the first read, this one cannot be outdated by either while the code below acts on it.
     const { record } = await store.readOne(id);
@@ -256,6 +255,8 @@ export class JobManager {
       // receives the message, completes the cancellation.
       await backend.store({ taskId: id, state: REVOKED, result: CANCELLED.exception, traceback: null, children: null });
       await this.app.control.revoke(id, { terminate: true });
+      // Last, because a run that saw the revoke of its child first would go on. Whoever ends the job does this too.
+      await store.revokeChildren(id);
     }
     return this.#reindex(id);
   }

@@ -235,6 +235,8 @@ export class Resumption {
     // In all other cases, exactly one new job may continue the old one (`nameSuccessor`).
     const isRerun = old.hasEnded && !isResume;
     const previous = rerun === null ? null : (stored.record?.restartedAs ?? null);
+    // Read first, because naming a successor may delete the old job's steps.
+    const oldCalls = isResume ? [] : await store.ownCalls(oldId);
     const successor = isRerun
       ? { id: await store.nameRerun(oldId, randomUUID(), previous), isSent: false, continues: [] }
       : await nameSuccessor(store, old, { id: randomUUID(), takesProgress: isResume, isSent: false });
@@ -283,7 +285,7 @@ export class Resumption {
     // A restart runs the task from the beginning, so delete any checkpoint under the new job's id. One can exist if an
     // earlier resume reserved this id, copied the old job's checkpoint to it and crashed. This restart then got the
     // same id, because it was already stored on the old job.
-    if (!isResume) await store.forgetProgress(id);
+    if (!isResume) await Promise.all([store.forgetProgress(id), store.cancelCalls(oldCalls)]);
     else if (job.progress !== null) await storeLastProgress(store, id, job.progress);
     await sender.send(id, meta, async (mark) => {
       if (old.hasEnded) await resetRest(next.chain, { app, backend });

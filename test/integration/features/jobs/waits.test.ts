@@ -1,5 +1,6 @@
 /** Jobs that wait for a time, a value or a child, together with the other features. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac, circuitBreaker, TaskHandler, TimeoutError, type JobManager } from '../../../../src/index.ts';
 import { SUSPEND } from '../../../../src/broker/holding/scripts.ts';
@@ -227,6 +228,34 @@ describe('a child', () => {
     const childId = (await manager.getJob(id)).steps?.[0]?.taskId as string;
     await until('the cancel', async () => (await manager.getJob(childId)).status === 'cancelled');
     expect((await manager.getJob(childId)).userId).toBe('ann');
+  });
+
+  test('is cancelled when its paused parent is restarted', async () => {
+    const child = approval();
+    const parent = app.task('parent', JOB, (task) => task.call('child', child.s()));
+    await work();
+    const { id } = await parent.delay();
+    await parked(2);
+    const { steps } = await manager.pauseJob(id);
+    await until('the pause', async () => (await app.asyncResult(id).state()) === 'PAUSED');
+    await manager.restartJob(id);
+    await expect(resultOf(steps?.[0]?.taskId as string)).rejects.toThrow('revoked');
+  });
+
+  test('does not let its running parent go on when both are cancelled', async () => {
+    const child = approval();
+    const parent = app.task('parent', JOB, (task) =>
+      Promise.race([
+        task.call('child', child.s()).catch(() => 'went on'),
+        task.step('busy', () => once(task.signal, 'abort')),
+      ]),
+    );
+    await work();
+    const { id } = await parent.delay();
+    await parked();
+    await manager.cancelJob(id);
+    await until('the end', async () => (await app.broker.command('HEXISTS', `celeriac:job:${id}`, 'ended')) === 1);
+    expect((await manager.getJob(id)).status).toBe('cancelled');
   });
 
   test('is not cancelled with a parent that has only joined it', async () => {
