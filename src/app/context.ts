@@ -23,6 +23,7 @@ import {
 import { ResumableRun } from '../features/jobs/run/resumable-run.ts';
 import { callWork, sleepWork, stepWork, valueWork, type WaitOptions } from '../features/jobs/run/step-work.ts';
 import type { JobKeys } from '../features/jobs/store/keys.ts';
+import { waitsOf } from '../protocol/waits.ts';
 import { isJobMessage } from '../protocol/job-message.ts';
 import { CoreContext, partsOf, type RetryOptions, type TaskLogger } from '../tasks/context/context.ts';
 import { isRetry, type Retry, type SnoozeOptions } from '../tasks/outcome/predicates.ts';
@@ -59,6 +60,7 @@ declare module '../tasks/context/context.ts' {
 export class TaskContext<App = unknown> extends CoreContext<App> {
   /** Any task may use steps and checkpoints, but only the runs that do get this. */
   #resumable: ResumableRun | undefined;
+  #progressReports = 0;
 
   get #run(): ResumableRun {
     return (this.#resumable ??= new ResumableRun(this, (...progress) => super.progress(...progress)));
@@ -82,6 +84,11 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
   /** This run's access to pausing, progress checkpoints and the job log. Created on first access. @internal */
   get job(): JobRun {
     return this.#run.job;
+  }
+
+  /** The number of {@link progress} calls outside steps and items. @internal */
+  get progressReports(): number {
+    return this.#progressReports;
   }
 
   /** Like {@link job}, but returns undefined instead of creating it, if the run has used no job feature. @internal */
@@ -244,6 +251,11 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
     message = '',
     extra: Readonly<Record<string, unknown>> = {},
   ): Promise<void> {
+    const isReplayed =
+      this.#resumable?.steps.isNested !== true &&
+      (this.#progressReports += 1) <= Number(waitsOf(this.request)?.reports);
+    // The progress would otherwise run backwards after each wait.
+    if (isReplayed) return;
     await super.progress(current, total, message, extra);
     const { headers, kwargs } = this.request;
     const { options } = partsOf(this).task;

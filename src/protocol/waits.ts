@@ -35,6 +35,8 @@ export interface Waits {
   readonly untilMs: number | null;
   /** For how long the run was idle before it was suspended. */
   readonly idleMs: number;
+  /** How often the run has reported progress outside its steps. The next run repeats these reports. */
+  readonly reports?: number;
   /** Set if a call may turn out to be lost. */
   readonly loss?: LossCheck;
   /** The message's `expires` header, which applies to the handler's own retries only. */

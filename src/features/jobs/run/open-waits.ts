@@ -108,7 +108,8 @@ export class OpenWaits {
 
   /** Returns the error that ends a suspended run. */
   snooze(): Retry {
-    const waits = summarize(this.#frozen ?? [], this.#idleMs);
+    const reports = this.#ports.task.progressReports;
+    const waits = { ...summarize(this.#frozen ?? [], this.#idleMs), ...(reports > 0 && { reports }) };
     const countdownSeconds = Math.max(1, etaOf(waits) - Date.now()) / 1000;
     const { retries } = this.#ports.task.request;
     const plan = { retries, countdownSeconds, eta: null, args: null, kwargs: null, options: {}, snooze: {}, waits };

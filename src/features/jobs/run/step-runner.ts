@@ -98,6 +98,12 @@ export class StepRunner {
     const item = parent.nearest('item')?.path;
     const isOwn = (journal.notes('owner').get(name) ?? parent.path) === parent.path;
     if (!isOwn || (journal.notes('item').get(name) ?? item) !== item) return duplicateError(name);
+    const record = work.kind === 'value' && !this.#ports.task.isCapturing ? journal.stepOf(name) : undefined;
+    // Any stored result would pass for an approval.
+    if (record?.state === 'completed' && record.kind !== 'value')
+      return new IllegalStateError(
+        `step "${name}" waits for a value, but has finished as another kind of step in an earlier run. Give it a new name`,
+      );
     return work.kind === 'call' ? this.#children.mismatch(work) : undefined;
   }
 

@@ -118,6 +118,31 @@ describe('a suspended job', () => {
     await until('the next in order', () => started.includes('ordered 2'));
   });
 
+  test('does not repeat the progress that it reported before a wait', async () => {
+    const seen: unknown[] = [];
+    const job = app.task('job', JOB, async (task) => {
+      for (const round of [1, 2, 3]) {
+        await task.progress(round, 3);
+        seen.push((await manager.getJob(task.request.id)).progress?.current);
+        if (round < 3) await task.sleep(`pause ${round}`, 0.5);
+      }
+    });
+    await work();
+    await resultOf((await job.delay()).id);
+    expect(seen).toEqual(seen.toSorted());
+    expect(seen.at(-1)).toBe(3);
+  });
+
+  test('fails if a deploy has turned a finished step into a wait for a value', async () => {
+    let runs = 0;
+    const job = app.task('job', JOB, async (task) => {
+      await ((runs += 1) === 1 ? task.step('approval', () => 'mail id') : task.waitFor('approval'));
+      throw task.snooze(0);
+    });
+    await work();
+    await expect(resultOf((await job.delay()).id)).rejects.toThrow('another kind of step');
+  });
+
   test('runs again with more time if plain code beside its wait goes on', async () => {
     const job = app.task('job', JOB, (task) => Promise.race([task.sleep('deadline', 3600), sleep(400, 'done')]));
     await work();
