@@ -14,12 +14,12 @@ export class BlockedKeys {
   #limitKeys: ReadonlyMap<string, string> = new Map();
 
   /** Asks Redis only if a call has been retrying for long. */
-  async read({ redis, settings }: FleetPorts, tasks: readonly TaskRecord[]): Promise<BlockingCall[]> {
+  async read({ redis, settings, queueNames }: FleetPorts, tasks: readonly TaskRecord[]): Promise<BlockingCall[]> {
     const nowMs = Date.now();
     const suspects = tasks.flatMap((task) => {
       const { id, name, queue, state, atMs } = task;
       const isAttempt = state === 'STARTED' && this.#limitKeys.has(id) && nowMs - atMs < THRESHOLDS.hungMs;
-      if (name === undefined || queue === undefined || !(state === 'RETRY' || isAttempt) || isWaiting(task)) return [];
+      if (name === undefined || !(state === 'RETRY' || isAttempt) || isWaiting(task)) return [];
       const sinceMs = retryingSince(task);
       return sinceMs !== null && nowMs - sinceMs >= THRESHOLDS.hungMs ? [{ id, name, queue, sinceMs }] : [];
     });
@@ -32,8 +32,15 @@ export class BlockedKeys {
     const counted = holders
       .toSorted((a, b) => a.sinceMs - b.sinceMs)
       .slice(0, MAX_CALLS)
-      .map(async (call) => ({ ...call, waiting: await countWaiting(redis, settings.keys, call.queue, call.limitKey) }));
-    return (await Promise.all(counted)).filter(({ waiting }) => waiting > 0);
+      .map(async (call) => {
+        // Only the event of its first send names the queue, and the recording may have begun later.
+        for (const queue of call.queue === undefined ? queueNames : [call.queue]) {
+          const waiting = await countWaiting(redis, settings.keys, queue, call.limitKey);
+          if (waiting > 0) return [{ ...call, queue, waiting }];
+        }
+        return [];
+      });
+    return (await Promise.all(counted)).flat();
   }
 }
 
