@@ -10,7 +10,7 @@ import { inspect, isDeepStrictEqual } from 'node:util';
 import { ConfigError } from '../errors.ts';
 import { withCommand } from '../util/values/command-advice.ts';
 import { cutText } from '../util/values/cut-text.ts';
-import { maskSecrets } from '../util/values/masked-url.ts';
+import { maskLabelled, maskSecrets } from '../util/values/masked-url.ts';
 import { isSecretName } from '../util/values/secret-names.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { checkSetting, isDefault, type Values } from './check.ts';
@@ -244,9 +244,10 @@ function versionMismatchWarnings(
 
 /** Masks secrets in a value. As in Celery's output, a secret Celery setting shows asterisks even if it is null. */
 function censored(value: unknown, name: string, { celeriacSecretNames }: Config): unknown {
-  return value === null && (isSecretName(name) || name.startsWith('database_')) && !name.startsWith('celeriac_')
-    ? '********'
-    : maskSecrets(value, name, celeriacSecretNames);
+  if (value === null && (isSecretName(name) || name.startsWith('database_')) && !name.startsWith('celeriac_'))
+    return '********';
+  const masked = maskSecrets(value, name, celeriacSecretNames);
+  return name === 'beat_schedule' ? maskLabelled(masked, celeriacSecretNames) : masked;
 }
 
 /**

@@ -3,7 +3,8 @@
  * 5.6.2.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { isSecretName, type SecretNames } from './secret-names.ts';
+import { isPlainObject } from './objects.ts';
+import { isSecretLabel, isSecretName, type SecretNames } from './secret-names.ts';
 
 const MASK = '**';
 
@@ -63,6 +64,22 @@ export function maskSecrets(value: unknown, name = '', secretNames: SecretNames 
   const data = dataOf(value);
   const masked = maskSecrets(data, '', secretNames, depth + 1);
   return isDeepStrictEqual(masked, data) ? value : masked;
+}
+
+/** `password=x` as in a connection string, or `"password": "x"` as in JSON. */
+const LABELLED = /(?<![\w.-])([\w.-]{1,100})("?\s{0,9}[=:]\s{0,9})("[^"]*"|[^\s,;&}]+)/gu;
+
+/** Masks the secrets that a task's arguments may have besides: the second item of a pair, and labelled values in a text. */
+export function maskLabelled(value: unknown, secretNames: SecretNames): unknown {
+  const isSecret = (label: unknown): boolean => typeof label === 'string' && isSecretLabel(label, secretNames);
+  if (typeof value === 'string')
+    return value.replace(LABELLED, (all, label: string, sign: string) => (isSecret(label) ? label + sign + MASK : all));
+  if (Array.isArray(value))
+    return value.length === 2 && isSecret(value[0])
+      ? [value[0], MASK]
+      : value.map((item) => maskLabelled(item, secretNames));
+  if (!isPlainObject(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, maskLabelled(item, secretNames)]));
 }
 
 function dataOf(instance: object & { toJSON?: () => unknown }): unknown {

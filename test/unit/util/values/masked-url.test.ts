@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { maskSecrets, maskUrl } from '../../../../src/util/values/masked-url.ts';
+import { maskLabelled, maskSecrets, maskUrl } from '../../../../src/util/values/masked-url.ts';
 import { isSecretName } from '../../../../src/util/values/secret-names.ts';
 
 test.each([
@@ -93,4 +93,11 @@ test('maskSecrets masks what instances contain, and leaves those without secrets
     { user: 'ann', password: '********' },
   ]);
   for (const value of harmless) expect(maskSecrets(value)).toBe(value);
+});
+
+test('maskLabelled masks pairs, connection strings and JSON texts', () => {
+  const args = ['host=db password=a', [['Authorization', 'Basic b']], '{"api_key": "c", "user": "ann"}', ['bob', 7]];
+  expect(maskLabelled({ args }, [])).toEqual({
+    args: ['host=db password=**', [['Authorization', '**']], '{"api_key": **, "user": "ann"}', ['bob', 7]],
+  });
 });
