@@ -1,7 +1,7 @@
 /**
  * Measures what a job costs that waits for Python children or sleeps (docs/contributing/performance.md): its Redis commands,
  * its runs, and the delay between the end of its wait and its last run. Commands include the children's and those inside
- * scripts, less those of idle workers whose queue has one task with a distant ETA.
+ * scripts, less those of the idle workers. Those vary by a few a second, so the long waits are averaged over several jobs.
  *
  * Usage, after a build: node scripts/bench/waits.mjs
  * It needs a Python with Celery, such as that of the tests, and takes six minutes.
@@ -17,12 +17,12 @@ import { ProcessTree } from './process-tree.mjs';
 import { findPython } from './python.mjs';
 import { startServer } from './server.mjs';
 
-/** The number of children, and the seconds that each takes. Without children, the job sleeps. */
+/** The number of jobs at once, the children of each, and the seconds that a child takes. Without children, the job sleeps. */
 const JOBS = {
-  'one child of 5 s': [1, 5],
-  'one child of 200 s': [1, 200],
-  '1,000 children': [1000, 0.05],
-  'a sleep of 30 s': [0, 30],
+  'one child of 5 s': [20, 1, 5],
+  'one child of 200 s': [20, 1, 200],
+  '1,000 children': [1, 1000, 2],
+  'a sleep of 30 s': [20, 0, 30],
 };
 const IDLE_SECONDS = 60;
 
@@ -78,7 +78,11 @@ try {
   for (const [name, text] of Object.entries(files)) writeFileSync(join(cwd, name), text);
   const main = join(root, 'dist', 'cli', 'main.js');
   workers.push(
-    new ProcessTree({ file: python, args: ['-m', 'celery', '-A', 'children', 'worker', '-c', '4'], cwd }),
+    new ProcessTree({
+      file: python,
+      args: ['-m', 'celery', '-A', 'children', 'worker', '-P', 'threads', '-c', '100'],
+      cwd,
+    }),
     new ProcessTree({
       file: process.execPath,
       args: [main, '-A', './tasks.mjs', 'worker', '-Q', 'node', '-n', 'node@%h'],
@@ -87,17 +91,17 @@ try {
   );
   const died = Promise.race(workers.map((worker) => worker.untilDeath()));
   await Promise.race([runJob([1, 2]), died]);
-  // A worker looks for due messages more often as long as any is parked, however many there are.
-  await app.sendTask('parent', { args: [0, 0], queue: 'node', countdown: 86_400 });
   const idle = await counted(() => sleep(IDLE_SECONDS * 1000));
   const idleRate = idle.commands / idle.seconds;
 
   console.log(`${versions}. The idle workers cause ${idleRate.toFixed(1)} commands a second.\n`);
   console.log('| job | commands | runs | delay |');
-  for (const [title, args] of Object.entries(JOBS)) {
-    const { result, commands, seconds } = await counted(() => Promise.race([runJob(args), died]));
+  for (const [title, [jobs, ...args]] of Object.entries(JOBS)) {
+    const runAll = () => Promise.all(Array.from({ length: jobs }, () => runJob(args)));
+    const { result, commands, seconds } = await counted(() => Promise.race([runAll(), died]));
+    const [runs, delay] = [0, 1].map((at) => Math.max(...result.map((each) => each[at])));
     console.log(
-      `| ${title} | ${Math.round(commands - idleRate * seconds)} | ${result[0]} | ${result[1].toFixed(2)} s |`,
+      `| ${title} | ${Math.round((commands - idleRate * seconds) / jobs)} | ${runs} | ${delay.toFixed(2)} s |`,
     );
   }
 } finally {
