@@ -16,8 +16,15 @@ interface Cut {
   made?: { readonly reason: Error; readonly onLateEnd: () => void };
 }
 
-/** Calls `work`, and follows its promise until the run is cut. A synchronous result is returned as it is. */
-export function untilCut<Result>(run: object, work: () => Result): Result | Promise<Awaited<Result>> {
+/**
+ * Calls `work`, and follows its promise until the run is cut. A synchronous result is returned as it is.
+ * @param run - missing if a program calls the definition of an unbound task without a context
+ */
+export function untilCut<Result>(
+  run: object | null | undefined,
+  work: () => Result,
+): Result | Promise<Awaited<Result>> {
+  if (run === null || run === undefined) return work();
   const earlier = cutReason(run);
   if (earlier !== undefined) throw earlier;
   const working = work();
