@@ -78,7 +78,7 @@ async function refusingOnce(isWrite: Matcher, define: (app: Celeriac) => void) {
 
 test('a job that waits for its retry has no worker, although the result backend first refuses that write', async () => {
   const { own, repeated } = await refusingOnce(
-    (words) => words[0] === 'HDEL' && words.includes('instance'),
+    (words) => words.some((word) => word.startsWith('{"steps":[]')),
     (app) => app.task('work', { job: true, bind: true }, (task) => task.retry({ countdown: 600 })),
   );
   const { id } = await own.sendTask('work');

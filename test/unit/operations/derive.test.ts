@@ -5,7 +5,9 @@ import type { Evidence } from '../../../src/operations/state/evidence.ts';
 
 const stored = (outcome: string | null, more = {}) => ({ stored: { outcome, startedBy: null, ...more } });
 const report = (place: string) => ({ report: { place, node: 'reporter' } });
-const message = (place: string, retries = 0) => ({ message: { place, envelope: { headers: { retries } } } });
+const message = (place: string, retries = 0) => ({
+  message: { place, envelope: { headers: { retries }, properties: {} } },
+});
 const task = (state: string, more = {}) => ({
   task: { state, worker: 'recorded', atMs: 5000, recordedAtMs: 5000, steps: [], ...more },
 });
@@ -38,6 +40,7 @@ test.each<[string, string | null, object[]]>([
   ['a held message of a started task', 'STARTED held runner', [holder(true), run('alive')]],
   ['a message with retries', 'RETRY retry-waits -', [message('queued', 1)]],
   ['a failed task that is queued again', 'PENDING queued -', [message('queued'), stored('FAILURE')]],
+  ['a suspended message', 'STARTED suspended -', [{ message: { place: 'parked', envelope: { headers: {}, properties: { celeriac_waits: { steps: [], calls: [], values: [], untilMs: null, idleMs: 100 } } } } }]],
   ['a parked message', 'RECEIVED dequeued -', [message('parked')]],
   ['a reserved task', 'RECEIVED dequeued reporter', [report('reserved')]],
   ['a recorded success without a result', 'SUCCESS - recorded', [task('SUCCESS'), run('lost')]],

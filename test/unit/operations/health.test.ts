@@ -263,7 +263,7 @@ test.each<Case>([
   [
     'a child whose result is not stored',
     { unstoredResults: [{ id: 'a', name: 'load', parentId: 'b', atMs: ago(20) }] },
-    'warning unstored-result load',
+    'warning unstored-result',
   ],
   ['a job whose end was not stored long ago', { unseenJobs: [{ id: 'a', atMs: ago(901) }] }, 'info missing-results'],
 
