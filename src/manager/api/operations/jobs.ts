@@ -101,7 +101,10 @@ export const JOB_OPERATIONS = [
       'Send a value to a job, for its step task.waitFor. Only admins may, so that no owner can approve their own job',
     subject: 'sending a value to a job',
     jobAction: () => 'send',
-    input: z.strictObject({ name: z.string().describe('The name of the step'), value: z.unknown().optional() }),
+    input: z.strictObject({
+      name: z.string().min(1).max(255).describe('The name of the step'),
+      value: z.unknown().optional(),
+    }),
     output: SentValueDocument,
     docs: {
       responses: { 200: 'The job has the value', 409: 'The job has ended, or has another value with this name' },
