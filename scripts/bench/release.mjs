@@ -10,7 +10,7 @@ import { run } from '../bootstrap/run.mjs';
 import { projectRoot, workers } from './places.mjs';
 
 /** The release that the current code is compared with: 1.0.0. */
-export const RELEASE = 'a89ae09a';
+export const RELEASE = 'ffc54dd2';
 export const releaseRoot = inCache('bench', RELEASE);
 
 const SOURCES = ['src', 'scripts', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];

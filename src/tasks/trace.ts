@@ -51,7 +51,7 @@ export function runTask(
   args: Args,
   kwargs: Kwargs,
 ): Promise<RunOutcome> {
-  watchRequest(context.request);
+  watchRequest(context);
   if (!isInstrumented()) return emitPrerunAndRun(definition, context, args, kwargs);
   return instrumentRun(context, () => emitPrerunAndRun(definition, context, args, kwargs));
 }

@@ -62,7 +62,7 @@ export function cachedRun(
     }
     const result: unknown = await run(context, bound);
     // A later run that found this result would skip the retry, or continue the chain that this one has ended.
-    if (pendingRetry(context) !== undefined || changedLinks(context.request).length > 0) return result;
+    if (pendingRetry(context) !== undefined || changedLinks(context).length > 0) return result;
     try {
       await store?.set(cacheKey, dumps(result ?? null), ttl);
     } catch (error) {

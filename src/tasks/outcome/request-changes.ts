@@ -24,11 +24,18 @@ export interface RequestChanges {
   readonly headers: Record<string, unknown> | undefined;
 }
 
-/** For each field that was not empty, the test of whether it has changed. Most requests have no entry. */
-const watches = new WeakMap<TaskRequest, Partial<Record<Field, (current: unknown) => boolean>>>();
+/** A property of the run's context, because the entries of a WeakMap would be promoted to V8's old generation. */
+const WATCH = Symbol.for('celeriac.requestWatch');
+
+interface Run {
+  readonly request: TaskRequest;
+  /** For each field that was not empty, the test of whether it has changed. */
+  [WATCH]?: Partial<Record<Field, (current: unknown) => boolean>>;
+}
 
 /** Remembers the request as it is before any task code runs. */
-export function watchRequest(request: TaskRequest): void {
+export function watchRequest(run: Run): void {
+  const { request } = run;
   if (!hasLinks(request) && isEmpty(request.headers)) return;
   // In pool async these are the worker's own lists, which must stay as they are if the run has no outcome.
   request.chain &&= [...request.chain];
@@ -37,31 +44,27 @@ export function watchRequest(request: TaskRequest): void {
   const watch: Partial<Record<Field, (current: unknown) => boolean>> = {};
   for (const name of LINKS) if (request[name] !== null) watch[name] = watchChanges(request[name]);
   if (!isEmpty(request.headers)) watch.headers = watchChanges(request.headers);
-  watches.set(request, watch);
+  run[WATCH] = watch;
 }
 
 /** Returns the names of the changed fields that hold other tasks. */
-export function changedLinks(request: TaskRequest): readonly (typeof LINKS)[number][] {
-  const watch = watches.get(request);
+export function changedLinks({ request, [WATCH]: watch }: Run): readonly (typeof LINKS)[number][] {
   return LINKS.filter((name) => watch?.[name]?.(request[name]) ?? request[name] !== null);
 }
 
-function hasChangedHeaders(request: TaskRequest): boolean {
-  return watches.get(request)?.headers?.(request.headers) ?? !isEmpty(request.headers);
+function hasChangedHeaders({ request, [WATCH]: watch }: Run): boolean {
+  return watch?.headers?.(request.headers) ?? !isEmpty(request.headers);
 }
 
 /**
  * Adds the changes, if there are any, to the outcome. Invalid ones are ignored with a warning if the run has not succeeded.
  * @throws EncodeError if those of a successful run are invalid.
  */
-export function withRequestChanges(
-  run: { readonly request: TaskRequest; readonly logger: TaskLogger },
-  outcome: RunOutcome,
-): RunOutcome {
+export function withRequestChanges(run: Run & { readonly logger: TaskLogger }, outcome: RunOutcome): RunOutcome {
   const { request } = run;
-  if (outcome.kind !== 'retry' && !hasLinks(request) && !watches.has(request)) return outcome;
-  const links = changedLinks(request);
-  const hasNewHeaders = outcome.kind === 'retry' && hasChangedHeaders(request);
+  if (outcome.kind !== 'retry' && !hasLinks(request) && run[WATCH] === undefined) return outcome;
+  const links = changedLinks(run);
+  const hasNewHeaders = outcome.kind === 'retry' && hasChangedHeaders(run);
   if (links.length === 0 && !hasNewHeaders) return outcome;
   try {
     // oxlint-disable-next-line typescript/prefer-nullish-coalescing -- as in Celery, any falsy value stands for none

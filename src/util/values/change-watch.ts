@@ -1,4 +1,5 @@
 /** Detects changes to a tree of lists and plain objects. This is several times faster than copying and comparing it. */
+import { isDeepStrictEqual } from 'node:util';
 import { isPlainObject } from './objects.ts';
 
 const END = Symbol('end');
@@ -8,6 +9,8 @@ const END = Symbol('end');
  * call. Changes inside instances of classes are not found.
  */
 export function watchChanges(original: unknown): (current: unknown) => boolean {
+  if (isPlainObject(original) && Object.values(original).every((value) => typeof value !== 'object' || value === null))
+    return watchFlat(original);
   /** A set, because YAML and pickle can express aliases and cycles. Its iterator also visits what is added meanwhile. */
   const containers = new Set<Record<string, unknown>>();
   const add = (value: unknown): void => {
@@ -32,6 +35,12 @@ export function watchChanges(original: unknown): (current: unknown) => boolean {
     for (const container of containers) forEachEntry(container, compare);
     return isChanged;
   };
+}
+
+/** The fast path for headers, which most messages have. */
+function watchFlat(original: Record<string, unknown>): (current: unknown) => boolean {
+  const copy = { ...original };
+  return (current) => current !== original || !isDeepStrictEqual({ ...original }, copy);
 }
 
 function forEachEntry(container: Record<string, unknown>, visit: (entry: unknown) => void): void {
