@@ -276,8 +276,8 @@ heard = []
 plays = itertools.count(1)
 #: Fields of replies and events that vary between runs. Only their presence is compared.
 OF_THE_RUN = {'clock', 'local_received', 'pid', 'runtime', 'time_start', 'timestamp', 'traceback', 'utcoffset', 'worker_pid'}
-#: The field that a celeriac worker adds to an event; see docs/reference/compat.md.
-ONLY_OURS = ('task-received', 'queue')
+#: The fields that a celeriac worker adds to events; see docs/reference/compat.md.
+ONLY_OURS = {('task-received', 'queue'), ('task-revoked', 'celeriac_name')}
 ENDS = {'task-failed', 'task-revoked', 'task-succeeded'}
 
 
@@ -318,7 +318,7 @@ def listen():
 
 def events(task_id):
     """Returns the events' fields in order, without those that the receiver adds."""
-    return [[(key, value) for key, value in steady(event).items() if (event['type'], key) != ONLY_OURS]
+    return [[(key, value) for key, value in steady(event).items() if (event['type'], key) not in ONLY_OURS]
             for event in list(heard) if event.get('uuid') == task_id]
 
 
