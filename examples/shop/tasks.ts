@@ -25,7 +25,9 @@ const refund = app.task('payments.refund', { bind: true, job: true }, async (tas
     if (error instanceof TimeoutError) return 'not decided in time';
     throw error;
   }
-  await task.step('pay', async () => void (await sql`INSERT INTO refunds VALUES (${orderId}) ON CONFLICT DO NOTHING`));
+  await task.step('pay', async () => {
+    await sql`INSERT INTO refunds VALUES (${orderId}) ON CONFLICT DO NOTHING`;
+  });
   return 'refunded';
 });
 
