@@ -16,6 +16,7 @@ const LASTING_KEYS = {
     '*.reply.celery.pidbox': 'ttl',
     'celery-task-meta-*': 'ttl',
     'celery-taskset-meta-*': 'ttl',
+    'celeriac:awaited-sweep:*': 'ttl',
     'celeriac:expiry': 'listed',
     'celeriac:sent:*': 'ttl',
     'celeriac:python-tasks:*': 'listed',
