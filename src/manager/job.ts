@@ -64,7 +64,7 @@ export interface Job {
   readonly progress: JobProgress | null;
   /** The last 1,000 steps that the job has started. Empty in job lists, and once the job is completed or cancelled. */
   readonly steps?: readonly JobStep[];
-  /** What a running job waits for while it is suspended, snoozed or about to be retried. Otherwise null. */
+  /** The waits of a running job while it is suspended, snoozed or about to be retried. Otherwise null. */
   readonly waiting?: JobWaiting | null;
   /** The task's return value, or null if the task has not succeeded. */
   readonly result: unknown;

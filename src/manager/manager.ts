@@ -255,7 +255,7 @@ export class JobManager {
       // receives the message, completes the cancellation.
       await backend.store({ taskId: id, state: REVOKED, result: CANCELLED.exception, traceback: null, children: null });
       await this.app.control.revoke(id, { terminate: true });
-      // Last, because a run that saw the revoke of its child first would go on. Whoever ends the job does this too.
+      // Last, because a run that saw the revoke of its child first would go on. `closeJob` does this too.
       await store.revokeChildren(id);
     }
     return this.#reindex(id);

@@ -15,7 +15,7 @@ import { isoformat } from './values/iso8601.ts';
 export interface WaitingStep {
   /** The name of the step. */
   readonly name: string;
-  /** What it waits for: another task (`task.call`), a time (`task.sleep`) or a value (`task.waitFor`). */
+  /** The kind of wait: another task (`task.call`), a time (`task.sleep`) or a value (`task.waitFor`). */
   readonly kind: 'call' | 'sleep' | 'value';
   /** For a call, the id of the other task. */
   readonly taskId?: string;
@@ -23,7 +23,7 @@ export interface WaitingStep {
   readonly until: string | null;
 }
 
-/** What a suspended task waits for. It runs again when any of these waits has ended. */
+/** The waits of a suspended task. It runs again when any of them has ended. */
 export interface Waits {
   /** The first steps that wait, for display. */
   readonly steps: readonly WaitingStep[];

@@ -291,7 +291,7 @@ function describeLoadError(file: string, cause: unknown): string {
   return `${cause.name}: ${cause.message}${APP_NOT_READY.test(cause.message) ? `. ${CIRCLE_ADVICE}` : ''}`;
 }
 
-/** What an ES module and a CommonJS module throw if they use an app whose module is still loading. */
+/** The errors that an ES module and a CommonJS module throw if they use an app whose module is still loading. */
 const APP_NOT_READY =
   /^Cannot access '.*' before initialization$|^Cannot read properties of undefined \(reading '(?:task|batch)'\)$|\.(?:task|batch) is not a function$/u;
 

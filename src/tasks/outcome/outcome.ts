@@ -22,7 +22,7 @@ interface Trail extends Traced {
   readonly children?: readonly ResultTuple[];
   /** The hash of the call, if the run has used steps or a checkpoint. @internal */
   readonly call?: string;
-  /** What task code has changed in its request, encoded. Omitted if it has changed nothing. @internal */
+  /** The changes that task code has made to its request, encoded. Omitted if there are none. @internal */
   readonly requestChanges?: string;
 }
 

@@ -32,13 +32,13 @@ export interface Row {
   readonly differs?: { readonly stated: string; readonly celeriac: Partial<Seen> };
 }
 
-/** What a Python caller and a monitor see of a row. The key of its own task is '', and that of another is its label. */
+/** A row as a Python caller and a monitor see it. The key of its own task is '', and that of another is its label. */
 export interface Seen {
   /** The stored state, result and number of children. */
   readonly results: Record<string, string>;
   /** The events as text, sorted, because those of two attempts overlap. */
   readonly events: Record<string, string[]>;
-  /** What the task and its hooks have passed to `note`. */
+  /** The values that the task and its hooks have passed to `note`. */
   readonly notes: unknown[];
 }
 

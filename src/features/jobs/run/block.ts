@@ -18,7 +18,7 @@ export interface BlockPorts {
   readonly isCutOff: () => boolean;
 }
 
-/** Where code is running. */
+/** The block and the activity in which code is running. */
 export interface Position {
   readonly block: Block;
   readonly activity: Activity;

@@ -1,4 +1,4 @@
-/** What a step does. These functions check the arguments of `task.step`, `task.call`, `task.sleep` and `task.waitFor`. */
+/** The kinds of work of a step. These functions check the arguments of `task.step`, `task.call`, `task.sleep` and `task.waitFor`. */
 import { types } from 'node:util';
 import type { AnySignature } from '../../../canvas/signature.ts';
 import { IllegalStateError } from '../../../errors.ts';

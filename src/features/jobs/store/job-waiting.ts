@@ -3,7 +3,7 @@ import type { SuspendedMessages } from '../../../broker/places/suspended.ts';
 import type { WaitingStep } from '../../../protocol/waits.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 
-/** What a job waits for while no worker runs it. */
+/** The waits of a job that no worker is running. */
 export interface JobWaiting {
   /** The first 100 steps that wait. Empty after a retry or a snooze. */
   readonly steps: readonly WaitingStep[];
@@ -12,7 +12,7 @@ export interface JobWaiting {
 }
 
 export interface WaitingRecord extends JobWaiting {
-  /** Where the message of a suspended job is parked. */
+  /** The queue and field of a suspended job's parked message. */
   readonly parked?: { readonly queue: string; readonly field: string };
 }
 

@@ -75,7 +75,7 @@ export interface JobStep {
   readonly error: string | null;
   /** For a step that runs another task, the id of its last call. */
   readonly taskId?: string;
-  /** What the step waits for: another task, a time or a value. Absent for a function. */
+  /** The kind of the step's wait: another task, a time or a value. Absent for a function. */
   readonly kind?: WaitingStep['kind'];
   /** When the last attempt started, in ISO 8601. */
   readonly startedAt?: string;

@@ -184,7 +184,7 @@ export const FIELD = {
   endedAt: 'ended_at',
   /** The progress that the job reported before its last failure, retry or pause, as JSON (last-progress.ts). */
   lastProgress: 'last_progress',
-  /** What the job waits for after a suspension, snooze or retry (job-waiting.ts). Its next start deletes it. */
+  /** The job's waits after a suspension, snooze or retry (job-waiting.ts). Its next start deletes them. */
   waiting: 'waiting',
 } as const;
 
