@@ -1,4 +1,4 @@
-/** The manual's snippets for mixed systems run as printed. */
+/** The manual's snippets for mixed systems and for servers run as printed. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { Celeriac, JobManager } from '../../../src/index.ts';
+import { Celeriac, JobManager, type Job } from '../../../src/index.ts';
 import { Project } from '../../support/adopting.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import {
@@ -178,3 +178,35 @@ print(json.dumps([*runs, has_run(send('imports.run'))]))`);
     expect(log).toEqual(['asking for approval of 12.50', 'refunding 12.50']);
   });
 });
+
+test('a server streams the progress of a job that fans out, and ends the stream with the job', async () => {
+  for (const name of ['orders', 'bulk', 'progress'])
+    project.write(`${name}.ts`, block('write/jobs.md', `// ${name}.ts`));
+  // The worker starts only after the first event, so that the stream sees the job from its start.
+  project.write(
+    'server.ts',
+    `import { once } from 'node:events';
+     import { createServer } from 'node:http';
+     import { startWorker } from 'celeriac';
+     import { fulfilAll } from './bulk.js';
+     import { streamProgress } from './progress.js';
+     import { app } from './tasks.js';
+     const { id } = await fulfilAll.delay(Array.from({ length: 60 }, (_, index) => 'A' + index));
+     const server = createServer((_request, response) => void streamProgress(id, response));
+     await once(server.listen(0, '127.0.0.1'), 'listening');
+     const events = await fetch('http://127.0.0.1:' + server.address().port);
+     const worker = await startWorker(app, { concurrency: 2 });
+     console.log(await events.text());
+     await worker.stop();
+     server.close().closeAllConnections();`,
+  );
+  const { code, stdout, stderr } = await project.run(process.execPath, ['--import', 'tsx', 'server.ts']);
+  expect([code, stderr]).toEqual([0, '']);
+  const events = stdout.trim().split('\n\n');
+  expect(events.pop()).toBe('event: end\ndata: null');
+  const jobs = events.map((event) => JSON.parse(event.slice('data: '.length)) as Pick<Job, 'status' | 'progress'>);
+  expect([jobs[0]?.status, jobs.at(-1)?.status]).toEqual(['pending', 'completed']);
+  const shares = jobs.flatMap(({ progress }) => progress?.percentage ?? []);
+  expect(shares.some((share) => share > 0 && share < 100)).toBe(true);
+  expect(shares).toEqual(shares.toSorted((a, b) => a - b));
+}, 120_000);
