@@ -130,18 +130,16 @@ export class MemoryKeyValue implements KeyValue {
   }
 
   async progress(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress> {
-    const { key, hash, call } = address;
-    if (action.kind === 'write' && action.unless?.some((name) => this.#read(name) !== null) === true)
-      return { checkpoint: null, fields: {}, isPrevented: true };
+    const { key, hash, call, flags = [] } = address;
+    const nothing = { checkpoint: null, fields: {}, isFlagged: flags.some((flag) => this.#read(flag) !== null) };
     this.#moveToFront(address);
     const fields = this.#hashes.get(hash) ?? new Map<string, string>();
-    if (action.kind === 'read') return { checkpoint: this.#read(key), fields: Object.fromEntries(fields) };
+    if (action.kind === 'read') return { ...nothing, checkpoint: this.#read(key), fields: Object.fromEntries(fields) };
     if (action.kind === 'pick')
-      return {
-        checkpoint: null,
-        fields: Object.fromEntries([...fields].filter(([name]) => action.names.includes(name))),
-      };
+      return { ...nothing, fields: Object.fromEntries([...fields].filter(([name]) => action.names.includes(name))) };
     if (action.kind === 'write') {
+      const isSet = action.unlessSet?.some((name) => fields.has(name)) === true;
+      if (isSet || (action.unlessFlagged === true && nothing.isFlagged)) return nothing;
       for (const [name, text] of Object.entries(action.fields)) fields.set(name, text);
       for (const name of action.drop) fields.delete(name);
       this.#hashes.set(hash, fields);
@@ -150,7 +148,7 @@ export class MemoryKeyValue implements KeyValue {
     }
     if (action.kind === 'clear' || action.kind === 'disown') this.#owners.delete(hash);
     if (action.kind === 'clear') await this.delete(key, hash);
-    return { checkpoint: null, fields: {} };
+    return nothing;
   }
 
   /** Moving costs nothing in memory, so every access does. */

@@ -19,6 +19,8 @@ export interface ProgressAddress {
   readonly call: string;
   /** Moves the call to the front first. Only the first access of a run does, so that two runs do not trade places at each write. */
   readonly takesFront?: boolean;
+  /** The reply to a read or write tells whether one of these keys exists. */
+  readonly flags?: readonly string[];
 }
 
 export type ProgressAction =
@@ -34,8 +36,10 @@ export type ProgressAction =
       readonly drop: readonly string[];
       /** The minimum TTL. A longer one stays. */
       readonly seconds: number;
-      /** Nothing is written if one of these keys exists. */
-      readonly unless?: readonly string[];
+      /** If true, nothing is written if one of the flags exists. */
+      readonly unlessFlagged?: boolean;
+      /** Nothing is written if one of these fields exists. */
+      readonly unlessSet?: readonly string[];
     }
   | { readonly kind: 'extend'; readonly seconds: number }
   | { readonly kind: 'clear' }
@@ -46,8 +50,7 @@ export type ProgressAction =
 export interface StoredProgress {
   readonly checkpoint: string | null;
   readonly fields: Readonly<Record<string, string>>;
-  /** True if `unless` has prevented a write. */
-  readonly isPrevented?: boolean;
+  readonly isFlagged: boolean;
 }
 
 export interface ProgressValues {

@@ -173,11 +173,11 @@ export async function runTask<Args extends readonly unknown[], Result>(
 /** Stores the outcome of a step as an earlier run would have. Which kind of step has the name is not known yet. */
 async function supplyStep(journal: Journal, task: TaskContext, name: string, value: unknown): Promise<void> {
   const { retries } = task.request;
-  if (!types.isNativeError(value))
-    return journal.saveStep(
-      { name, state: 'completed', attempts: 1, duration: 0, error: null },
-      encodeResult(name, value),
-    );
+  if (!types.isNativeError(value)) {
+    const step = { name, state: 'completed', attempts: 1, duration: 0, error: null } as const;
+    await journal.saveStep(step, encodeResult(name, value));
+    return;
+  }
   await journal.saveNote('calls', name, [failedCall(value, retries)]);
   await journal.saveNote('failures', name, [{ retries, error: storeError(task.name, value) }]);
 }

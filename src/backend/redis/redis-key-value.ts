@@ -50,13 +50,11 @@ export class RedisKeyValue implements KeyValue {
   }
 
   progress(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress> {
-    const { key, hash } = address;
-    const unless = action.kind === 'write' ? action.unless : undefined;
+    const { key, hash, flags = [] } = address;
     return this.#run(
       `${key} not ${action.kind === 'read' || action.kind === 'pick' ? 'read' : 'written'}`,
       (fullKey) => {
-        const fullAddress = { ...address, key: fullKey(key), hash: fullKey(hash) };
-        const applying = PROGRESS.run(this.#outbox, fullAddress, action, unless?.map(fullKey));
+        const applying = PROGRESS.run(this.#outbox, [key, hash, ...flags].map(fullKey), address, action);
         // A handler need not await its checkpoint, and may keep the tick from ending.
         if (action.kind === 'write' && !action.keepsCheckpoint) this.#outbox.flush();
         return applying;

@@ -72,24 +72,24 @@ export const APPEND_ONCE = defineScript({
 });
 
 const readProgress = reply.record({
+  isFlagged: reply.flag,
   checkpoint: reply.optional(reply.text),
   flat: reply.list(reply.text),
-  isPrevented: reply.optional(reply.flag),
 });
 
 export const PROGRESS = defineScript({
   file: 'backend/redis/lua/progress.lua',
   // After a longer outage, another worker may have taken over the task, and saved newer progress.
   maxDelayMs: 3000,
-  call: ({ key, hash, call, takesFront }: ProgressAddress, action: ProgressAction, unless: readonly string[] = []) => ({
-    keys: [key, hash, ...unless],
+  call: (keys: readonly string[], { call, takesFront }: ProgressAddress, action: ProgressAction) => ({
+    keys,
     args: [call, takesFront === true ? '1' : '', action.kind, ...progressArguments(action)],
   }),
   reply: (given): StoredProgress => {
-    const { checkpoint, flat, isPrevented } = readProgress(given);
-    if (isPrevented === true) return { checkpoint, fields: {}, isPrevented };
+    if (!Array.isArray(given)) return { isFlagged: reply.flag(given), checkpoint: null, fields: {} };
+    const { isFlagged, checkpoint, flat } = readProgress(given);
     const pairs = flat.flatMap((name, i) => (i % 2 === 0 ? [[name, flat[i + 1] as string] as const] : []));
-    return { checkpoint, fields: Object.fromEntries(pairs) };
+    return { isFlagged, checkpoint, fields: Object.fromEntries(pairs) };
   },
 });
 
@@ -97,8 +97,9 @@ function progressArguments(action: ProgressAction): RedisArgument[] {
   if (action.kind === 'read') return [action.withFields ? '1' : ''];
   if (action.kind === 'pick') return [...action.names];
   if (action.kind !== 'write') return action.kind === 'extend' ? [action.seconds] : [];
-  const { seconds, checkpoint, keepsCheckpoint, drop, fields } = action;
-  const args = [seconds, checkpoint, keepsCheckpoint ? '1' : '', drop.length, ...drop];
+  const { seconds, checkpoint, keepsCheckpoint, unlessFlagged, unlessSet = [], drop, fields } = action;
+  const switches = `${keepsCheckpoint ? 'k' : ''}${unlessFlagged === true ? 'u' : ''}`;
+  const args = [seconds, checkpoint, switches, unlessSet.length, drop.length, ...unlessSet, ...drop];
   for (const [name, text] of Object.entries(fields)) args.push(name, text);
   return args;
 }

@@ -55,6 +55,8 @@ export interface TaskRuntime<App = unknown> {
   readonly canvas?: TaskCanvas;
   /** Aborted when the worker begins to stop. It is missing for runs without a worker. */
   readonly stopping?: AbortSignal;
+  /** True in pool async, whose handlers must not block. It is false in the other pools, and missing without a worker. */
+  readonly sharesEventLoop?: boolean;
   /** If set, tasks sent by the run are passed to this function instead of the broker. Used in tests. */
   captureSend?(sent: SentTask): void;
 }

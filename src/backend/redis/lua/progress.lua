@@ -1,14 +1,15 @@
 -- Reads or changes the progress of one call (backend/progress.ts). progress-of-call.lua has the layout.
 --
--- KEYS   1 checkpoint, 2 hash, 3... for write, keys that prevent it if one exists
+-- KEYS   1 checkpoint, 2 hash, 3... the flags
 -- ARGV   1 the call ('' for the one in front), 2 '1' if it moves to the front, 3 the action, and then for
 --          read     4 '1' to read the fields too
 --          pick     4... the fields to read
---          write    4 minimum TTL, 5 checkpoint, 6 '1' to keep an existing one, 7 number of fields to delete,
---                   8... those fields, and then the fields and values to set
+--          write    4 minimum TTL, 5 checkpoint, 6 has 'k' to keep an existing one, and 'u' unless a flag exists,
+--                   7 number of fields that prevent the write, 8 number of fields to delete,
+--                   9... those fields, and then the fields and values to set
 --          extend   4 minimum TTL
 --          clear, disown   nothing
--- Reply  for read and pick { checkpoint or nil, { field, value, ... } }, otherwise { nil, {}, 1 if a write was prevented }
+-- Reply  1 if a flag exists, otherwise 0. For read and pick { that, checkpoint or nil, { field, value, ... } }
 --- @include "redis/lua/chunks.lua"
 --- @include "backend/redis/lua/progress-of-call.lua"
 
@@ -40,14 +41,14 @@ local function move_to_front(owner)
   move_fields(own, FRONT)
 end
 
-local nothing = { false, {} }
+local flagged = #KEYS > 2 and math.min(1, redis.call('EXISTS', unpack(KEYS, 3))) or 0
 
 if action == 'extend' then
   extend_progress(key, hash, ARGV[4])
-  return nothing
+  return flagged
 end
 
-if #KEYS > 2 and redis.call('EXISTS', unpack(KEYS, 3)) > 0 then return { false, {}, 1 } end
+if flagged == 1 and action == 'write' and ARGV[6]:find('u') then return flagged end
 
 local prefix, owner = locate_progress(hash, call)
 if prefix ~= FRONT and ARGV[2] == '1' then
@@ -64,8 +65,8 @@ if action == 'read' then
       found[#found + 1] = all[i + 1]
     end
   end
-  if prefix == FRONT then return { redis.call('GET', key), found } end
-  return { redis.call('HGET', hash, prefix), found }
+  if prefix == FRONT then return { flagged, redis.call('GET', key), found } end
+  return { flagged, redis.call('HGET', hash, prefix), found }
 end
 
 if action == 'pick' then
@@ -77,18 +78,22 @@ if action == 'pick' then
       found[#found + 1] = text
     end
   end
-  return { false, found }
+  return { flagged, false, found }
 end
 
 if action == 'write' then
-  local keeps, first_set = ARGV[6] == '1', 8 + tonumber(ARGV[7])
+  local keeps, first_dropped = ARGV[6]:find('k'), 9 + tonumber(ARGV[7])
+  local first_set = first_dropped + tonumber(ARGV[8])
+  for i = 9, first_dropped - 1 do
+    if redis.call('HEXISTS', hash, prefix .. ARGV[i]) == 1 then return flagged end
+  end
   local dropped, set = {}, {}
   if prefix ~= FRONT then redis.call(keeps and 'HSETNX' or 'HSET', hash, prefix, ARGV[5])
   else
     redis.call(keeps and 'SETNX' or 'SET', key, ARGV[5])
     if call ~= '' then set = { OWNER, call } end
   end
-  for i = 8, first_set - 1 do dropped[#dropped + 1] = prefix .. ARGV[i] end
+  for i = first_dropped, first_set - 1 do dropped[#dropped + 1] = prefix .. ARGV[i] end
   for i = first_set, #ARGV, 2 do
     set[#set + 1] = prefix .. ARGV[i]
     set[#set + 1] = ARGV[i + 1]
@@ -96,9 +101,9 @@ if action == 'write' then
   call_in_chunks('HSET', hash, set)
   call_in_chunks('HDEL', hash, dropped)
   keep_progress(key, hash, ARGV[4])
-  return nothing
+  return flagged
 end
 
 if action == 'clear' then clear_progress(key, hash, prefix)
 elseif prefix == FRONT then redis.call('HDEL', hash, OWNER) end
-return nothing
+return flagged

@@ -95,7 +95,9 @@ export class Activity {
   track<Result>(running: Promise<Result>): Promise<Result> {
     this.#isAwaited = false;
     const tracked = new Observed<Result>((resolve, reject) => {
-      void running.finally(() => this.close()).then(resolve, reject);
+      const close = (): void => this.close();
+      running.then(close, close);
+      running.then(resolve, reject);
     });
     tracked.onAwaited = () => {
       this.#isAwaited = true;

@@ -99,7 +99,7 @@ export class Checkpoint {
 
   /** Returns all stored item results by item key. @internal */
   async loadResults(): Promise<Readonly<Record<string, string>>> {
-    return this.#progress.readFields();
+    return (await this.#progress.read()).fields;
   }
 
   async #write(data: unknown, fields: Readonly<Record<string, string>> = {}): Promise<void> {

@@ -1,5 +1,6 @@
 /** A run's access to its journal, which store/journal-fields.ts describes. It reads the journal once, and writes each change. */
 import { dumps, loads } from '../../../protocol/serializers/json.ts';
+import { endOfTurn } from '../../../util/async/turns.ts';
 import {
   IDLE_FIELD,
   LOOP_PREFIX,
@@ -14,15 +15,17 @@ import {
   type StepRecord,
 } from '../store/journal-fields.ts';
 import type { LoopStore } from './item-loop.ts';
-import { JournalWriter, type Changes, type JournalPorts } from './journal-writer.ts';
+import { JournalWriter, type Change, type JournalPorts } from './journal-writer.ts';
+import { PauseSigns } from './pause-signs.ts';
 
 type Note = keyof StepNotes;
-type Change = Changes extends Iterable<infer Each> ? Each : never;
+type StartNotes = { readonly [Kind in 'wait' | 'item']: StepNotes[Kind] | undefined };
 
 const NOTES = Object.keys(NOTE_PREFIXES) as Note[];
 
 export class Journal {
   readonly #ports: JournalPorts;
+  readonly #pauseSigns = new PauseSigns();
   readonly #writer: JournalWriter;
   readonly #records = new Map<string, { readonly index: number; readonly step: StepRecord }>();
   /** The names in `#records`, by index. */
@@ -37,12 +40,11 @@ export class Journal {
   #stepCount = 0;
   #lastOrder = 0;
   #idleMs = 0;
-  #mayBePaused = false;
   #loading: Promise<void> | undefined;
 
   constructor(ports: JournalPorts) {
     this.#ports = ports;
-    this.#writer = new JournalWriter(ports);
+    this.#writer = new JournalWriter(ports, this.#pauseSigns);
   }
 
   get isUsed(): boolean {
@@ -104,21 +106,37 @@ export class Journal {
   }
 
   /**
-   * Records the start of a step, unless `pausePoint` throws. The write itself checks for a pause, so `pausePoint` is only
-   * called, in an exchange of its own, once that check has found a sign of one.
+   * Records the start of a step, unless `pausePoint` throws. Directly after an exchange that has found no sign of a pause,
+   * the first start of a function does not wait for Redis. Returns undefined if it need not wait at all.
    */
-  async startStep(step: StepRecord, notes: Partial<StepNotes>, pausePoint: () => Promise<void>): Promise<void> {
-    const changes = [...this.#setStep(step), ...NOTES.flatMap((kind) => this.#addNote(kind, step.name, notes[kind]))];
-    if (!this.#mayBePaused && (await this.#write(changes, true)) === true) return;
-    this.#mayBePaused = true;
+  startStep(step: StepRecord, notes: StartNotes, pausePoint: () => Promise<void>): Promise<void> | undefined {
+    const { name } = step;
+    const isFirst = !this.#records.has(name);
+    const changes = this.#setStep(step);
+    if (notes.item !== undefined) changes.push(...this.#setNote('item', name, notes.item));
+    if (notes.wait !== undefined) changes.push(...this.#setNote('wait', name, notes.wait));
+    const { startsWhen = 'stored' } = this.#ports;
+    if (startsWhen === 'stored' || notes.wait !== undefined || !isFirst || !this.#pauseSigns.isRuledOut)
+      return this.#writeUnlessPaused(changes, pausePoint);
+    this.#writer.announce(this.#withCount(changes));
+    return startsWhen === 'sent' ? endOfTurn() : undefined;
+  }
+
+  /** The write itself checks for a pause, so `pausePoint` takes an exchange of its own only after a sign of one. */
+  async #writeUnlessPaused(changes: readonly Change[], pausePoint: () => Promise<void>): Promise<void> {
+    if (!this.#pauseSigns.isSeen && (await this.#write(changes, true)) === true) return;
     await pausePoint();
     await this.#write(changes);
   }
 
   /** Records a step. Its result atomically replaces the progress of its lists and cursors, which `loops` names. */
-  async saveStep(step: StepRecord, result?: string, loops: readonly string[] = []): Promise<void> {
-    const stored: Change[] = result === undefined ? [] : [[RESULT_PREFIX + step.name, result]];
-    await this.#write([...this.#setStep(step), ...stored, ...loops.flatMap((path) => this.#drop(path))]);
+  saveStep(step: StepRecord, result?: string, loops: readonly string[] = []): Promise<unknown> {
+    const changes = this.#setStep(step);
+    const item = this.#notes.item?.get(step.name);
+    // The announcement of the step's start may have been lost.
+    if (item !== undefined) changes.push([NOTE_PREFIXES.item + step.name, item]);
+    if (result !== undefined) changes.push([RESULT_PREFIX + step.name, result]);
+    return this.#write(loops.length === 0 ? changes : changes.concat(loops.flatMap((path) => this.#drop(path))));
   }
 
   /** Returns the store of one list or cursor. */
@@ -181,10 +199,6 @@ export class Journal {
     this.#recorded.set(index, step.name);
   }
 
-  #addNote<Kind extends Note>(kind: Kind, name: string, note: StepNotes[Kind] | undefined): Change[] {
-    return note === undefined ? [] : this.#setNote(kind, name, note);
-  }
-
   #setNote<Kind extends Note>(kind: Kind, name: string, note: StepNotes[Kind] | undefined): Change[] {
     const field = NOTE_PREFIXES[kind] + name;
     if (note === undefined) return this.#notes[kind]?.delete(name) === true ? [[field, undefined]] : [];
@@ -211,7 +225,10 @@ export class Journal {
   }
 
   async #read(): Promise<void> {
-    for (const [field, text] of Object.entries(await this.#ports.progress.readFields())) this.#readField(field, text);
+    const askedAt = performance.now();
+    const { fields, isFlagged } = await this.#ports.progress.read();
+    this.#pauseSigns.note(isFlagged, askedAt);
+    for (const [field, text] of Object.entries(fields)) this.#readField(field, text);
     const ends = [
       [...this.#records.values()].map(({ step }) => step),
       ...this.notes('failures').values(),
@@ -238,6 +255,10 @@ export class Journal {
   }
 
   #write(changes: readonly Change[], unlessPaused = false): Promise<boolean | undefined> {
-    return this.#writer.write([...changes, [STEP_COUNT, String(this.#stepCount)]], unlessPaused);
+    return this.#writer.write(this.#withCount(changes), unlessPaused);
+  }
+
+  #withCount(changes: readonly Change[]): Change[] {
+    return [...changes, [STEP_COUNT, String(this.#stepCount)]];
   }
 }

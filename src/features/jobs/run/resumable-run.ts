@@ -15,6 +15,7 @@ import { isListCheckpoint } from './done-items.ts';
 import type { LoopPorts, LoopStore } from './item-loop.ts';
 import { JobRun } from './job-run.ts';
 import { Journal } from './journal.ts';
+import type { JournalPorts } from './journal-writer.ts';
 import { reportLateHandler } from './late-handler.ts';
 import { Steps } from './steps.ts';
 import { isLaterAttempt } from '../../../protocol/origin.ts';
@@ -48,7 +49,7 @@ export class ResumableRun implements RunHooks {
     // A direct call has no next run, and no worker that would delete its steps.
     const memory = request.calledDirectly ? new MemoryKeyValue() : undefined;
     const steps = memory === undefined ? progress : new Progress({ id: request.id, keys, values: () => memory, call });
-    const journal = new Journal({ taskName: name, guard, progress: steps });
+    const journal = new Journal({ taskName: name, guard, startsWhen: startRuleOf(task), progress: steps });
     const given = (): unknown => checkpointFromKwargs(request.kwargs);
     const checkpoint = new Checkpoint(request.id, name, values, { keys, given, guard, journal, progress });
     this.#firstList = {
@@ -184,4 +185,11 @@ export class ResumableRun implements RunHooks {
   get #hasOwnProgress(): boolean {
     return this.#journal.isUsed || this.#firstList.clearsOnSuccess === true;
   }
+}
+
+function startRuleOf(task: TaskContext): Required<JournalPorts>['startsWhen'] {
+  const { sharesEventLoop } = partsOf(task).runtime;
+  if (sharesEventLoop === undefined) return 'stored';
+  // A message that is delivered again may have crashed a worker, and its steps should show where.
+  return sharesEventLoop && task.request.deliveryInfo.redelivered !== true ? 'queued' : 'sent';
 }

@@ -28,6 +28,8 @@ import { isSignature, type Work } from './step-work.ts';
 const MAX_ERROR_CHARACTERS = 1000;
 /** How often a run that has other work looks for an awaited value. */
 const VALUE_POLL_MS = 500;
+const RETURNED_SIGNATURE =
+  'a step has returned a signature, which is not sent. To run it, write task.call(name, signature)';
 
 export interface StepRunnerPorts {
   readonly task: TaskContext;
@@ -80,9 +82,9 @@ export class StepRunner {
     if (interruption !== undefined) return rethrow(interruption);
     task.throwIfAborted();
     // The call may be running, so the function must not do its work again.
-    const isCall = work.kind === 'step' && this.#children.isOpen(name);
+    if (work.kind !== 'step' || !this.#children.isOpen(name)) return this.#run(start);
     const call = { kind: 'call', name, signature: undefined, untilMs: null, throwsSnooze: false } as const;
-    return this.#run(isCall ? { ...start, work: call } : start);
+    return this.#run({ ...start, work: call });
   }
 
   /** Makes the next run start failed steps anew. */
@@ -108,11 +110,15 @@ export class StepRunner {
   }
 
   async #run(start: StepStart): Promise<string> {
-    const { task, journal } = this.#ports;
+    const { task, journal, pausePoint } = this.#ports;
     const { name, work, parent, activity } = start;
-    const { step, untilMs } = await this.#begin(start);
+    const { step, wait, isOpen } = this.#recordOf(start);
+    const item = parent.nearest('item')?.path;
+    const starting = isOpen ? undefined : journal.startStep(step, { wait, item }, pausePoint);
+    if (starting !== undefined) await starting;
+    this.#failures.noteStart();
     const block = parent.open('step', JSON.stringify(name), activity);
-    const record = (change: Partial<StepRecord>): StepRecord => ({ ...step, ...journal.stepOf(name), ...change });
+    const record = (change: Partial<StepRecord>): StepRecord => ({ ...(journal.stepOf(name) ?? step), ...change });
     const ended = (state: StepRecord['state'], error: string | null = null): StepRecord => {
       const duration = Math.max(0, Date.now() - Date.parse(step.startedAt)) / 1000;
       return record({ state, error, duration, order: journal.nextOrder() });
@@ -129,10 +135,12 @@ export class StepRunner {
     };
     try {
       const result = await block.run(async () => {
-        const value = await this.#do(start, untilMs);
+        const value = await (work.kind === 'step' ? work.run() : this.#wait(start, work, wait?.untilMs ?? null));
+        if (work.kind === 'step' && isSignature(value)) warnOnce(task, RETURNED_SIGNATURE);
         return warnIfEmptied(task, `the result of step "${name}"`, () => encodeResult(name, value));
       });
-      await Promise.all(finish(ended('completed'), result));
+      const writes = finish(ended('completed'), result);
+      await (writes.length === 1 ? writes[0] : Promise.all(writes));
       if (parent.nearest('step') !== undefined) journal.remember(name, result);
       return result;
     } catch (error) {
@@ -153,20 +161,20 @@ export class StepRunner {
     }
   }
 
-  /** Records the start of a step, unless it has waited since an earlier run. */
-  async #begin({
-    name,
-    work,
-    parent,
-  }: StepStart): Promise<{ step: StepRecord & { startedAt: string }; untilMs: number | null }> {
-    const { journal, pausePoint } = this.#ports;
+  /** Returns the record of a step that starts, and its wait. That is open if it has lasted since an earlier run. */
+  #recordOf({ name, work, parent }: StepStart): {
+    step: StepRecord & { startedAt: string };
+    wait: OpenWaitNote | undefined;
+    isOpen: boolean;
+  } {
+    const { journal } = this.#ports;
     const earlier = journal.stepOf(name);
     const stored = journal.notes('wait').get(name);
     const open = stored?.kind === work.kind ? stored : undefined;
     const wait: OpenWaitNote | undefined =
       work.kind === 'step' ? undefined : (open ?? { kind: work.kind, sinceMs: Date.now(), untilMs: work.untilMs });
     const continues = open !== undefined || earlier?.isSuspended === true || this.#children.isOpen(name);
-    const [around, item] = [parent.nearest('step'), parent.nearest('item')?.path];
+    const around = parent.nearest('step');
     const step = {
       name,
       state: 'running',
@@ -179,33 +187,19 @@ export class StepRunner {
       ...(wait?.untilMs != null && { until: new Date(wait.untilMs).toISOString() }),
       ...(around !== undefined && { parent: around.activity.name }),
     } as const;
-    if (open === undefined)
-      await journal.startStep(step, { ...(wait && { wait }), ...(item !== undefined && { item }) }, pausePoint);
-    this.#failures.noteStart();
-    return { step, untilMs: wait?.untilMs ?? null };
+    return { step, wait, isOpen: open !== undefined };
   }
 
-  async #do({ name, work, activity }: StepStart, untilMs: number | null): Promise<unknown> {
-    const { task } = this.#ports;
-    switch (work.kind) {
-      case 'call':
-        return this.#children.run(work, untilMs, activity);
-      case 'value':
-        return this.#receive(name, untilMs, activity);
-      case 'sleep':
-        if (!task.isCapturing && Date.now() < (untilMs ?? 0))
-          await this.#waits.wait(activity, { name, kind: 'sleep', untilMs });
-        return undefined;
-      case 'step': {
-        const value = await work.run();
-        if (isSignature(value))
-          warnOnce(
-            task,
-            'a step has returned a signature, which is not sent. To run it, write task.call(name, signature)',
-          );
-        return value;
-      }
-    }
+  async #wait(
+    { name, activity }: StepStart,
+    work: Exclude<Work, { kind: 'step' }>,
+    untilMs: number | null,
+  ): Promise<unknown> {
+    if (work.kind === 'call') return this.#children.run(work, untilMs, activity);
+    if (work.kind === 'value') return this.#receive(name, untilMs, activity);
+    if (!this.#ports.task.isCapturing && Date.now() < (untilMs ?? 0))
+      await this.#waits.wait(activity, { name, kind: 'sleep', untilMs });
+    return undefined;
   }
 
   async #receive(name: string, untilMs: number | null, activity: Activity): Promise<unknown> {

@@ -19,8 +19,9 @@ export interface ProgressPorts {
 
 type Write = Extract<ProgressAction, { kind: 'write' }>;
 
-interface WriteOptions extends Partial<Pick<Write, 'keepsCheckpoint' | 'fields' | 'drop'>> {
-  readonly unlessPaused?: boolean;
+export interface WriteOptions extends Partial<Pick<Write, 'keepsCheckpoint' | 'fields' | 'drop' | 'unlessSet'>> {
+  /** What a sign of a pause does. By default, the write does not look for one. */
+  readonly onPause?: 'report' | 'prevent';
 }
 
 export class Progress {
@@ -39,8 +40,9 @@ export class Progress {
     return (await this.#apply({ kind: 'read', withFields: false })).checkpoint;
   }
 
-  async readFields(): Promise<StoredProgress['fields']> {
-    return (await this.#apply({ kind: 'read', withFields: true })).fields;
+  /** Reads all fields, and looks for a sign of a pause. */
+  read(): Promise<StoredProgress> {
+    return this.#apply({ kind: 'read', withFields: true }, this.#pauseFlags);
   }
 
   /** Returns those of the named fields that exist. */
@@ -48,19 +50,16 @@ export class Progress {
     return (await this.#apply({ kind: 'pick', names })).fields;
   }
 
-  /**
-   * Returns false if `unlessPaused` has prevented the write. It does so if the job has a pause flag, or the meta of an older
-   * Python manager, which may ask for a pause.
-   */
-  async write(
+  write(
     checkpoint: string,
-    { keepsCheckpoint = false, fields = {}, drop = [], unlessPaused }: WriteOptions = {},
-  ): Promise<boolean> {
-    const { id, keys } = this.#ports;
-    const seconds = keys.settings.checkpointSeconds;
-    const unless = unlessPaused === true ? [keys.pause(id), keys.legacyMeta(id)] : [];
-    const stored = await this.#apply({ kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds, unless });
-    return stored.isPrevented !== true;
+    { keepsCheckpoint = false, fields = {}, drop = [], unlessSet = [], onPause }: WriteOptions = {},
+  ): Promise<StoredProgress> {
+    const seconds = this.#ports.keys.settings.checkpointSeconds;
+    const unlessFlagged = onPause === 'prevent';
+    return this.#apply(
+      { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds, unlessSet, unlessFlagged },
+      onPause && this.#pauseFlags,
+    );
   }
 
   /** Keeps the progress for its usual lifetime after the given time, in Unix milliseconds. */
@@ -79,11 +78,17 @@ export class Progress {
     else if (checkpoint !== null) await this.#apply({ kind: 'disown' });
   }
 
-  async #apply(action: ProgressAction): Promise<StoredProgress> {
+  /** The signs of a pause or cancel: the flag, and the meta of an older Python manager, which may ask for a pause. */
+  get #pauseFlags(): string[] {
+    const { id, keys } = this.#ports;
+    return [keys.pause(id), keys.legacyMeta(id)];
+  }
+
+  async #apply(action: ProgressAction, flags: readonly string[] = []): Promise<StoredProgress> {
     const { id, keys, values, call, isRun = false } = this.#ports;
     const takesFront = isRun && !this.#isUsed && action.kind !== 'clear';
     this.#isUsed = true;
-    const address = { key: keys.checkpoint(id), hash: keys.results(id), call: await call(), takesFront };
+    const address = { key: keys.checkpoint(id), hash: keys.results(id), call: await call(), takesFront, flags };
     return applyToProgress(await values(), address, action);
   }
 }

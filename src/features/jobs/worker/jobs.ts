@@ -27,6 +27,7 @@ import { WaitGate } from './wait-gate.ts';
 import { continuationOf } from '../../continuation/worker/continuation.ts';
 import { forgetRetryMark, isNotRetried } from './retry-marks.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
+import { needsEndCallbacks } from '../../../tasks/hooks.ts';
 
 type Ports = Pick<Parts, 'app' | 'backend' | 'background' | 'channel' | 'config' | 'credit' | 'followUps' | 'logger'> &
   Pick<
@@ -108,6 +109,8 @@ export class Jobs implements WorkerFeature {
   /** A message that is not acknowledged yet may be delivered again, and needs its steps until then. */
   succeeded(request: Request, { clearsCheckpoint, call }: SuccessOutcome): Promise<void> | undefined {
     if (clearsCheckpoint !== true || call === undefined) return undefined;
+    // The end of a job has deleted its progress, and only a hook can write more.
+    if (this.runs !== undefined && isJob(request) && !needsEndCallbacks(request.type.definition)) return undefined;
     if (request.isAcknowledged) return clearProgress(request.id, call, this.#parts);
     this.#clearsAfterAck.set(request, call);
     return undefined;

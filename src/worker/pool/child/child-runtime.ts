@@ -56,6 +56,7 @@ export interface ChildRuntimePorts {
 export function childRuntime({ app, features, logger, calls, runOf }: ChildRuntimePorts): TaskRuntime<CoreApp> {
   return {
     ...baseRuntime(app, features, app.config),
+    sharesEventLoop: false,
     loggerWith: (fields) => logger.child(fields),
     values: (run) => keyValueOf((method, args) => calls.make({ verb: 'value', method, args, run: Number(run ?? 0) })),
     updateState: async (request, taskId, state, meta) => {

@@ -62,7 +62,7 @@ export class AsyncPool implements Pool {
     this.#clock = clock;
     this.#watch = new LoopWatch({ logger, clock, running });
     this.#loopYield = new LoopYield(clock);
-    this.#runtime = runtime;
+    this.#runtime = { ...runtime, sharesEventLoop: name === 'async' };
   }
 
   get concurrency(): number {

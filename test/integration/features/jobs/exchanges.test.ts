@@ -1,4 +1,5 @@
 /** Each change of a job's state is one exchange with Redis, and one more after a change by another program. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, expect, test } from '@jest/globals';
 import type { Worker } from '../../../../src/app/worker.ts';
 import { PROGRESS, STORE } from '../../../../src/backend/redis/scripts.ts';
@@ -9,8 +10,10 @@ import { JobStore } from '../../../../src/features/jobs/store/store.ts';
 import { END, REGISTER, SET_META, SNAPSHOT, START } from '../../../../src/features/jobs/store/transition-scripts.ts';
 import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
+import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
+import { startLockstep } from '../../../support/lockstep.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { until } from '../../../support/until.ts';
@@ -86,16 +89,143 @@ test('a job with an ETA is registered in one call, which makes its keys outlast 
     expect(await redis.command('TTL', key)).toBeGreaterThan(30 * DAY);
 });
 
-test('a step takes two calls, after one that reads the journal', async () => {
-  let inRun: string[] = [];
+const progressCalls = (count: number): string[] => Array.from({ length: count }, () => 'progress');
+const stepRecord = async (index: number): Promise<unknown> =>
+  JSON.parse(String(await redis.command('HGET', keys.results(ID), `celeriac:step:${index}`)));
+const announces = (name: string) => (command: readonly string[]) =>
+  calls(PROGRESS)(command) && command.some((word) => word.startsWith(`{"name":"${name}","state":"running"`));
+
+test.each([
+  ['one call if its function returns at once', () => 1, 1],
+  ['two calls if its function waits', () => nextTurn(), 2],
+])('after one read of the journal, a step takes %s', async (_what, work, count) => {
   await start(async (task) => {
-    for (const name of ['a', 'b', 'c']) await task.step(name, () => name);
-    inRun = [...sent];
+    for (const name of ['a', 'b', 'c']) await task.step(name, work);
   });
   await send();
   await reaches('completed');
-  expect(inRun).toEqual(['job-register', 'job-start', ...Array.from({ length: 7 }, () => 'progress')]);
+  await until('the ack', async () => (await redis.command('EXISTS', 'unacked')) === 0);
+  expect(sent).toEqual(['job-register', 'job-start', ...progressCalls(1 + 3 * count), 'job-set-fields', 'job-end']);
   expect(await redis.command('EXISTS', keys.checkpoint(ID), keys.results(ID))).toBe(0);
+});
+
+test.each([
+  ['at once', 1, () => undefined],
+  ['after other work', 2, () => nextTurn()],
+])('a step that follows another %s waits for Redis %i times', async (_when, count, between) => {
+  const relay = await startLockstep(url);
+  const app = new Celeriac('test', { brokerUrl: url, resultBackend: relay.url });
+  app.configure({ logger: keepingLogger() });
+  app.task('work', { bind: true, job: true }, async (task) => {
+    const rounds: number[] = [];
+    for (let n = 0; n < 9; n += 1) {
+      const before = relay.rounds.length;
+      await between();
+      await task.step(`step ${n}`, () => nextTurn());
+      rounds.push(relay.rounds.length - before);
+    }
+    return rounds;
+  });
+  await testWorker(app).start();
+  const rounds = (await (await send()).get()) as number[];
+  // The median, because the first step also reads the journal.
+  expect(rounds.toSorted((a, b) => a - b)[4]).toBe(count);
+});
+
+test('a step shows as running while its function waits, and its result is stored before the handler gets it', async () => {
+  const [release, seen] = [deferred(), [] as unknown[]];
+  await start(async (task) => {
+    await task.step('a', () => 1);
+    seen.push(await task.step('b', () => release.promise.then(() => 2)));
+  });
+  await send();
+  await until('the record', async () => (await stepRecord(1)) !== null);
+  expect(await stepRecord(1)).toMatchObject({ name: 'b', state: 'running', attempts: 1 });
+  const storing = proxy.hold('reply', calls(PROGRESS));
+  release.resolve();
+  const held = await storing;
+  expect([seen, await redis.command('HGET', keys.results(ID), 'celeriac:result:b')]).toEqual([[], '2']);
+  held.pass();
+  await reaches('completed');
+  expect(seen).toEqual([2]);
+});
+
+test("a late record of a step's start does not replace that of its end", async () => {
+  const release = deferred();
+  let late: readonly string[] = [];
+  proxy.fail((command) => late.length === 0 && announces('b')(command) && (late = command).length > 0);
+  await start(async (task) => {
+    for (const name of ['a', 'b', 'c']) await task.step(name, () => nextTurn());
+    await release.promise;
+  });
+  await send();
+  await until(
+    'the last step',
+    async () => (await redis.command('HEXISTS', keys.results(ID), 'celeriac:result:c')) === 1,
+  );
+  const before = await redis.command('HGETALL', keys.results(ID));
+  await redis.command(...(late as [string, ...string[]]));
+  expect(await stepRecord(1)).toMatchObject({ name: 'b', state: 'completed', attempts: 1 });
+  expect(await redis.command('HGETALL', keys.results(ID))).toEqual(before);
+  release.resolve();
+  await reaches('completed');
+});
+
+test("a job that is delivered again records each step's start before it calls the function", async () => {
+  await send();
+  const message = JSON.parse(String(await redis.command('RPOP', 'celery')));
+  message.properties.delivery_info.redelivered = message.headers.redelivered = true;
+  await redis.command('LPUSH', 'celery', JSON.stringify(message));
+  await start((task) => task.step('a', () => 1));
+  await reaches('completed');
+  expect(sent.filter((name) => name === 'progress')).toEqual(progressCalls(3));
+});
+
+test('a step stays a part of its item if the record of its start is lost', async () => {
+  let [item, failures]: [unknown, number] = [undefined, 0];
+  proxy.fail((command) => announces('second')(command) && (failures += 1) === 1);
+  await start((task) =>
+    task.processWithCheckpoints([1], async () => {
+      await task.step('first', () => 1);
+      await task.step('second', () => nextTurn());
+      item = await redis.command('HMGET', keys.results(ID), 'celeriac:item:first', 'celeriac:item:second');
+    }),
+  );
+  await send();
+  await reaches('completed');
+  expect(item).toEqual([expect.any(String), (item as unknown[])[0]]);
+});
+
+test.each([
+  ['during other work', (pause: () => Promise<unknown>) => pause()],
+  ['while the handler blocks for long', () => blockWhilePausing()],
+])('a pause that comes between two steps, %s, stops the job before the second', async (_when, between) => {
+  const ran: string[] = [];
+  await start(async (task) => {
+    await task.step('a', () => 1);
+    await between(() => redis.command('SET', keys.pause(ID), '1'));
+    await task.step('b', () => ran.push('b'));
+  });
+  await send();
+  await reaches('paused');
+  expect(ran).toEqual([]);
+});
+
+/** Sends the pause flag on an open socket, and blocks for longer than a check for a pause counts. */
+function blockWhilePausing(): void {
+  void redis.command('SET', keys.pause(ID), '1');
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1001);
+}
+
+test('a cancel that is confirmed before the result of a step is written stops the job, even if its revoke is lost', async () => {
+  const ran: string[] = [];
+  await start(async (task) => {
+    await task.step('a', () => new JobStore(redis, keys).cancel(ID));
+    await task.step('b', () => ran.push('b'));
+  });
+  await send();
+  await reaches('cancelled');
+  expect(ran).toEqual([]);
 });
 
 test.each([

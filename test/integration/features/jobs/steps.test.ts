@@ -1,10 +1,12 @@
 /** Stored steps through the life of a task or job, on real workers. */
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { join } from 'node:path';
 import { Celeriac, JobManager } from '../../../../src/index.ts';
 import { testPort } from '../../../support/channel.ts';
+import { tempFolder } from '../../../support/cleanup.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
 import { until } from '../../../support/until.ts';
@@ -52,6 +54,15 @@ test.each(['async', 'threads', 'prefork'])(
     await until('no steps', async () => (await port.command('EXISTS', keys.results(id), keys.checkpoint(id))) === 0);
   },
 );
+
+test.each(['solo', 'threads', 'prefork'])('in pool %s, a step shows as running while it blocks', async (pool) => {
+  await open(pool);
+  const gate = join(tempFolder(), 'gate');
+  const id = await manager.createJob('steps.blocking', { args: [gate] });
+  await until('the second step', async () => (await manager.getJob(id)).steps?.[1]?.state === 'running');
+  writeFileSync(gate, '');
+  await app.asyncResult(id).get();
+});
 
 describe('an interrupted job with checkpointed steps', () => {
   beforeAll(() => open('async'));
