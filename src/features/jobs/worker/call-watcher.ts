@@ -4,17 +4,20 @@
  * states of all awaited tasks, hundreds at a time.
  */
 import { SuspendedMessages } from '../../../broker/places/suspended.ts';
-import { READY_STATES } from '../../../protocol/states.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 import type { Parts } from '../../../worker/parts.ts';
+import { endedAmong } from './ended-calls.ts';
 
 type Ports = Pick<Parts, 'backend' | 'broker' | 'channel' | 'logger' | 'signal'>;
 
 const SWEEP_SECONDS = 20;
 /** How often a worker looks whether a sweep is due. */
 const SWEEP_CHECK_SECONDS = 5;
-/** Further calls are left to the sweep. Redis publishes results, while other backends are polled. */
+/**
+ * Beyond these, the oldest calls are left to the sweep, so that a backlog does not delay a new job whose child is quick.
+ * Redis publishes results, while other backends are polled.
+ */
 const MAX_WATCHED_IDS = { published: 50_000, polled: 5000 };
 /** A wake-up is delayed for each call that is still open, which bounds the replays of a fan-out. */
 const DELAY_MS = { perCall: 10, max: 10_000 };
@@ -56,7 +59,11 @@ export class CallWatcher {
     const { backend } = this.#ports;
     const max = backend.redis === null ? MAX_WATCHED_IDS.polled : MAX_WATCHED_IDS.published;
     this.forget(field);
-    if (ids.length === 0 || this.#watchedIds + ids.length > max) return;
+    if (ids.length === 0 || ids.length > max) return;
+    for (const oldest of this.#watches.keys()) {
+      if (this.#watchedIds + ids.length <= max) break;
+      this.forget(oldest);
+    }
     let [open, wakeAtMs] = [ids.length, Infinity];
     let timer: NodeJS.Timeout | undefined;
     const unwatch = backend.watch(ids, () => {
@@ -120,10 +127,9 @@ export class CallWatcher {
     const { backend, signal } = this.#ports;
     for await (const page of this.#messages.awaiting(queue)) {
       if (signal.aborted) return;
-      const ids = page.flatMap((message) => message.ids);
-      const metas = await backend.fetchMany(ids);
-      const ended = new Set(
-        ids.filter((_, i) => metas[i] instanceof Error || READY_STATES.has(metas[i]?.status ?? '')),
+      const ended = await endedAmong(
+        backend,
+        page.flatMap(({ ids }) => ids),
       );
       const fields = page.flatMap((message) => (message.ids.some((id) => ended.has(id)) ? message.field : []));
       if (fields.length > 0) await this.wake(queue, fields);
