@@ -1,5 +1,5 @@
 /**
- * Runs celeriac, Celery, celery-node, BullMQ and the baselines in turn on one temporary Redis.
+ * Runs celeriac, Celery, celery-node, BullMQ and the baselines in turn on one temporary Redis, and DBOS on PostgreSQL.
  * Each round starts with a different contender, so that temporary load on the machine affects all of them.
  * docs/contributing/performance.md explains every figure.
  */
@@ -15,7 +15,7 @@ import { findPython } from './python.mjs';
 import { describeLightness, describePoint, describeReads, describeTurn, markdown } from './report.mjs';
 import { flatness } from './scenarios/flatness.mjs';
 import { measureIdleCommands } from './scenarios/idle-commands.mjs';
-import { COMPARED, entriesOf, jobKinds, JOBS, takeJobsTurn } from './scenarios/jobs.mjs';
+import { COMPARED, jobEntriesOf, JOBS, takeJobsTurn } from './scenarios/jobs.mjs';
 import { kinds as taskKinds, measureKinds } from './scenarios/kinds.mjs';
 import { measureLightness } from './scenarios/lightness.mjs';
 import { distantEntriesOf, takeDistantTurn } from './scenarios/round-trips.mjs';
@@ -89,7 +89,12 @@ async function run(options) {
   if (traffic === undefined) throw new UsageError(`--traffic must be realistic or add, not "${options.traffic}"`);
   const isDistant = options.latency !== undefined;
   const isComparison = options.kind?.every((name) => name === JOBS.id) === true;
-  const asked = pick(options.only).filter(({ id }) => !isComparison || COMPARED.includes(id));
+  // DBOS needs a download and PostgreSQL, so it runs only on request.
+  const hasDbos = options.kind?.includes(JOBS.id) === true;
+  if (!hasDbos && options.only?.includes('dbos')) throw new UsageError('--only: dbos runs only with --kind jobs');
+  const asked = pick(options.only)
+    .filter(({ id }) => !isComparison || COMPARED.includes(id))
+    .filter(({ id }) => hasDbos || id !== 'dbos');
   const { chosen, python, versions } = await prepare(asked);
   if (chosen.length === 0) throw new UsageError('none of the selected contenders can run here');
   const server = await startServer(log, options.latency);
@@ -116,7 +121,7 @@ async function run(options) {
       return summarise(entries, turns);
     };
     const sending = await measure(takeSendingTurn, includes(SENDING) ? sendersOf(chosen) : []);
-    const jobs = await measure(takeJobsTurn, includes(JOBS) ? entriesOf(jobKinds, chosen) : []);
+    const jobs = await measure(takeJobsTurn, includes(JOBS) ? jobEntriesOf(chosen) : []);
     const distant = await measure(takeDistantTurn, isDistant ? distantEntriesOf(chosen) : []);
 
     const reads = ours ? await measureStatusReads(ours, environment, options) : undefined;

@@ -39,6 +39,7 @@ export const help = () =>
     '',
     'Compares celeriac with its previous release, Celery, celery-node, BullMQ and bare loops (the baselines) on a',
     'temporary Redis server, and prints Markdown tables. docs/contributing/performance.md explains the method.',
+    '--kind jobs also runs DBOS, which it installs into .cache, on a temporary PostgreSQL.',
     '',
     ...Object.entries(flags).map(
       ([name, { value, help: text }]) => `  ${`--${name}${value === undefined ? '' : ` ${value}`}`.padEnd(16)} ${text}`,

@@ -35,6 +35,30 @@ function readStat(pid) {
   return { parent: Number(fields[1]), group: Number(fields[2]), ticks };
 }
 
+/** Returns the stats of `root`, its live descendants and the other members of its process group. */
+function statsOf(root) {
+  if (root === undefined) return new Map();
+  const all = new Map();
+  for (const name of readdirSync('/proc')) {
+    const pid = Number(name);
+    if (!Number.isInteger(pid)) continue;
+    const stat = readStat(pid);
+    if (stat !== undefined) all.set(pid, stat);
+  }
+  const isOurs = (pid) => {
+    for (let at = pid; at > 1; at = all.get(at)?.parent ?? 0) if (at === root) return true;
+    return all.get(pid)?.group === root;
+  };
+  return new Map([...all].filter(([pid]) => isOurs(pid)));
+}
+
+/** Returns the CPU microseconds of the process `root` and its tree, in steps of a clock tick (10 ms). */
+export function cpuMicrosecondsOf(root) {
+  let ticks = 0;
+  for (const stat of statsOf(root).values()) ticks += stat.ticks;
+  return ticks * microsecondsPerTick();
+}
+
 function mebibytesOf(pid, field, file = 'smaps_rollup') {
   const text = readFileSync(`/proc/${pid}/${file}`, 'latin1');
   return Number(new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(text)?.[1]) / 1024;
@@ -98,29 +122,13 @@ export class ProcessTree {
     this.assertAlive();
   }
 
-  /** Returns the stats of the root, its live descendants and the other members of its process group. */
   #stats() {
-    const root = this.#child.pid;
-    if (root === undefined) return new Map();
-    const all = new Map();
-    for (const name of readdirSync('/proc')) {
-      const pid = Number(name);
-      if (!Number.isInteger(pid)) continue;
-      const stat = readStat(pid);
-      if (stat !== undefined) all.set(pid, stat);
-    }
-    const isOurs = (pid) => {
-      for (let at = pid; at > 1; at = all.get(at)?.parent ?? 0) if (at === root) return true;
-      return all.get(pid)?.group === root;
-    };
-    return new Map([...all].filter(([pid]) => isOurs(pid)));
+    return statsOf(this.#child.pid);
   }
 
-  /** CPU microseconds used by the whole tree since it started, in steps of a clock tick (10 ms). */
+  /** CPU microseconds used by the whole tree since it started. */
   cpuMicroseconds() {
-    let ticks = 0;
-    for (const stat of this.#stats().values()) ticks += stat.ticks;
-    return ticks * microsecondsPerTick();
+    return cpuMicrosecondsOf(this.#child.pid);
   }
 
   /** Anonymous memory of the whole tree in MiB. Unlike PSS, it does not depend on other processes. */

@@ -9,7 +9,7 @@ import { inCache, inRoot } from '../bootstrap/paths.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { projectRoot, workers } from './places.mjs';
 
-/** The release that the current code is compared with: 1.0.0. */
+/** The release that the current code is compared with: 1.1.0. */
 export const RELEASE = 'ffc54dd2';
 export const releaseRoot = inCache('bench', RELEASE);
 

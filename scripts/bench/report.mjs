@@ -39,6 +39,15 @@ const number = (value, digits = 0) =>
 
 const labelOf = ({ label, wrong }) => [label, ...wrong].join(' (!) ').replaceAll('\n', ' ');
 
+/** Returns one sentence for each server, which says how it stores the data of which contenders. */
+function describePersistence(rows) {
+  const servers = new Set(rows.map(({ persistence }) => persistence).filter(Boolean));
+  return [...servers].map((server) => {
+    const ids = rows.filter(({ persistence }) => persistence === server).map(({ id }) => id.split(':')[0]);
+    return `Server of ${[...new Set(ids)].join(', ')}: ${server}.`;
+  });
+}
+
 function table(head, lines) {
   const all = [head, ...lines];
   const widths = head.map((_, column) => Math.max(...all.map((line) => line[column].length), 3));
@@ -111,7 +120,7 @@ export function markdown(report) {
     parts.push(
       `Jobs that do nothing, medians of ${options.rounds} round(s):`,
       table(
-        ['kind, contender', 'jobs/s', 'CPU us/job', '± %', 'Redis us/job'],
+        ['kind, contender', 'jobs/s', 'CPU us/job', '± %', 'server us/job'],
         jobs.map((row) => [
           labelOf(row),
           number(row.tasksPerSecond),
@@ -120,6 +129,7 @@ export function markdown(report) {
           number(row.redisMicroseconds),
         ]),
       ),
+      ...describePersistence(jobs),
     );
   }
   if (distant.length > 0) {

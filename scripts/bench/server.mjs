@@ -26,6 +26,7 @@ export async function startServer(log, latencyMs) {
     brokerUrl: urlOf(0),
     backendUrl: urlOf(1),
     version: redis.version,
+    persistence: 'Redis without persistence',
 
     /** Opens a connection for the benchmark itself. */
     connect: (db) => new Redis({ host: redis.host, port: redis.port, db, maxRetriesPerRequest: null }),

@@ -53,6 +53,7 @@ export function summarise(contenders, turns) {
       rounds: good.length,
       tasks: good[0]?.tasks,
       processes: good[0]?.processes,
+      persistence: good[0]?.persistence,
       ...Object.fromEntries(figures.map((name) => [name, median(good.map((turn) => turn[name]))])),
       cpuSpreadPercent: spreadPercent(good.map((turn) => turn.cpuMicroseconds)),
       timesBelowPrefork: ratio(turns, 'cpuMicroseconds', 'celery-prefork', id),
@@ -87,9 +88,14 @@ export function judge(traffic, turns, flat, kinds, idle) {
       isMet: (value) => value >= 1 / 3,
     },
     {
-      goal: `jobs with ${STEPS} steps, throughput: at least a fifth of BullMQ's`,
+      goal: `jobs with ${STEPS} steps, throughput: at least 0.3x BullMQ's`,
       value: ratio(turns, 'tasksPerSecond', 'celeriac:steps', 'bullmq:steps'),
-      isMet: (value) => value >= 1 / 5,
+      isMet: (value) => value >= 0.3,
+    },
+    {
+      goal: "delay(), 100 at once: at least 0.85x BullMQ's add",
+      value: ratio(turns, 'tasksPerSecond', 'celeriac:concurrent', 'bullmq:concurrent'),
+      isMet: (value) => value >= 0.85,
     },
     {
       goal: "pool async, peak memory: at most 1.2x BullMQ's",
@@ -155,7 +161,7 @@ export function judgeRoundTrips(rows) {
       ['a task in order', trips('order'), 3],
       ['a task whose rate is not reached', trips('rate'), 3],
       ['a job', trips('job'), 3],
-      ['each step of a job', (trips('steps') - trips('job')) / STEPS, 2],
+      [`a job with ${STEPS} steps`, trips('steps'), 9],
     ].map(([what, value, max]) => ({
       goal: `${what}: at most ${max} round trips`,
       value,

@@ -10,10 +10,17 @@ import { add } from './traffic/add.mjs';
 import { DeadlineError, until } from './until.mjs';
 import { BullmqWorkload } from './workloads/bullmq.mjs';
 import { CeleryWorkload } from './workloads/celery.mjs';
+import { DbosWorkload } from './workloads/dbos.mjs';
 import { DjangoDbWorkload } from './workloads/django-db.mjs';
 import { JobsWorkload } from './workloads/jobs.mjs';
 
-const workloads = { celery: CeleryWorkload, bullmq: BullmqWorkload, 'django-db': DjangoDbWorkload, jobs: JobsWorkload };
+const workloads = {
+  celery: CeleryWorkload,
+  bullmq: BullmqWorkload,
+  dbos: DbosWorkload,
+  'django-db': DjangoDbWorkload,
+  jobs: JobsWorkload,
+};
 
 export const deadlines = { startMs: 40_000, tripsMs: 15_000, drainMs: 120_000, stallMs: 20_000 };
 
@@ -39,7 +46,8 @@ export async function drain({ server, workload, tree, count, kind, milliseconds 
       async () => {
         tree.assertAlive();
         const now = await workload.progress();
-        if (now.completed !== last.completed) movedAt = performance.now();
+        // Children are queued behind all parents, so at first only the queue changes.
+        if (now.completed !== last.completed || now.queued !== last.queued) movedAt = performance.now();
         else if (performance.now() - movedAt > deadlines.stallMs)
           throw new DeadlineError('the next result', deadlines.stallMs);
         last = now;

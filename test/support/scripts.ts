@@ -196,6 +196,14 @@ interface Modules {
   'conformance/suite': {
     baselineOf: (version: string) => { excluded: string; baseline: ConformanceResult[] };
   };
+  'bench/contenders/index': { contenders: object[] };
+  'bench/scenarios/jobs': { jobEntriesOf: (contenders: object[]) => { id: string; label: string }[] };
+  'bench/summary': {
+    summarise: (entries: { id: string; label: string }[], turns: Map<string, object[]>) => object[];
+    judge: (traffic: undefined, turns: Map<string, object[]>, flat: [], kinds: [], idle: object) => object[];
+    judgeRoundTrips: (rows: { id: string; roundTrips: number }[]) => object[];
+  };
+  'bench/report': { markdown: (report: object) => string };
   'soak/backlog/drain': {
     drain: (options: {
       server: { brokerUrl: string; backendUrl: string };

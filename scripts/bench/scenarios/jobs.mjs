@@ -1,7 +1,7 @@
-/** Measures jobs that do nothing, with and without steps, beside BullMQ's. */
+/** Measures jobs that do nothing, alone, with steps and with children, beside BullMQ's and DBOS's workflows. */
 import { drain, withWorker } from '../turn.mjs';
 
-export const JOBS = { id: 'jobs', label: 'jobs with and without steps, beside BullMQ' };
+export const JOBS = { id: 'jobs', label: 'jobs, also with steps and with children, beside BullMQ and DBOS' };
 export const STEPS = 5;
 
 /** BullMQ has no steps, so its job stores its position with `updateData`. `share` scales the backlog. */
@@ -16,7 +16,16 @@ export const jobKinds = [
   },
 ];
 
-export const COMPARED = ['celeriac', 'previous', 'bullmq'];
+/** Each child is a job too, and the parent's result is the mean of theirs. --latency omits this kind. */
+const withChildren = {
+  id: 'children',
+  label: 'job with 3 children',
+  share: 0.05,
+  kind: { task: 'bench.add_in_children', children: 3 },
+  isJob: true,
+};
+
+export const COMPARED = ['celeriac', 'previous', 'bullmq', 'dbos'];
 
 /** Returns one entry, which can take turns like a contender, for each of `kinds` and each contender that has it. */
 export function entriesOf(kinds, contenders) {
@@ -32,6 +41,8 @@ export function entriesOf(kinds, contenders) {
   );
 }
 
+export const jobEntriesOf = (contenders) => entriesOf([...jobKinds, withChildren], contenders);
+
 /** Drains a backlog of the entry's kind to warm up, and one of `count` tasks for the measurement. */
 export function drainEntry({ contender, kind }, environment, { warmUp, count }) {
   return withWorker(contender, environment, async ({ workload, tree }) => {
@@ -43,6 +54,10 @@ export function drainEntry({ contender, kind }, environment, { warmUp, count }) 
 }
 
 export function takeJobsTurn(entry, environment, { tasks }) {
-  const count = Math.ceil(tasks * entry.share);
-  return drainEntry(entry, environment, { warmUp: Math.ceil(count / 4), count });
+  const { pace, withServer = (use) => use(environment.server) } = entry.contender;
+  const count = Math.ceil(tasks * entry.share * pace);
+  return withServer(async (server) => ({
+    ...(await drainEntry(entry, { ...environment, server }, { warmUp: Math.ceil(count / 4), count })),
+    persistence: server.persistence,
+  }));
 }

@@ -51,6 +51,15 @@ app.task('bench.add_in_steps', { bind: true, job: true }, async (task, x, y) => 
   return x + y;
 });
 
+app.task('bench.add_in_children', { bind: true, job: true }, async (task, x, y) => {
+  // The previous release has no `call`, and takes a signature in `step`.
+  const call = (task.call ?? task.step).bind(task);
+  const [a, b, c] = await Promise.all(
+    [0, 1, 2].map((child) => call(`child ${child}`, app.signature('bench.add_job', { args: [x, child * y] }))),
+  );
+  return (a + b + c) / 3;
+});
+
 /** A job that outlasts the measurement. */
 app.task('bench.job', { bind: true, job: true }, (task) =>
   task.processWithCheckpoints(Array.from({ length: 10_000 }).keys(), () => sleep(100)),

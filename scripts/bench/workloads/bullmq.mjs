@@ -17,6 +17,8 @@ export class BullmqWorkload {
   #redis;
   /** BullMQ numbers its jobs, so a job's index in the backlog is its id minus this one. */
   #firstId;
+  /** The children of each job in the backlog. They complete in the same queue. */
+  #children = 0;
 
   constructor(server, traffic) {
     this.#traffic = traffic;
@@ -29,11 +31,13 @@ export class BullmqWorkload {
     await this.#queue.clean(0, 0, 'completed');
   }
 
-  async stage(count, { steps, concurrency, perSecond } = {}) {
+  async stage(count, { steps, children = 0, concurrency, perSecond } = {}) {
+    this.#children = children;
     await this.#queue.pause();
     if (concurrency !== undefined) await this.#queue.setGlobalConcurrency(concurrency);
     if (perSecond !== undefined) await this.#queue.setGlobalRateLimit(perSecond, 1000);
-    const jobAt = (index) => ({ ...this.#traffic.job(index), ...(steps && { name: 'add_in_steps' }) });
+    const name = (steps && 'add_in_steps') || (children && 'add_in_children');
+    const jobAt = (index) => ({ ...this.#traffic.job(index), ...(name && { name }) });
     for (let at = 0; at < count; at += CHUNK) {
       const length = Math.min(CHUNK, count - at);
       const jobs = await this.#queue.addBulk(Array.from({ length }, (_, offset) => jobAt(at + offset)));
@@ -52,15 +56,16 @@ export class BullmqWorkload {
       .llen(`bull:${QUEUE}:active`)
       .llen(`bull:${QUEUE}:wait`)
       .exec();
-    return { completed, idle: active === 0 && waiting === 0 };
+    return { completed: Math.floor(completed / (1 + this.#children)), idle: active === 0 && waiting === 0 };
   }
 
   async verify(count) {
     let right = 0;
-    for (let at = 0; at < count; at += CHUNK) {
+    for (let at = 0; at < count * (1 + this.#children); at += CHUNK) {
       const jobs = await this.#queue.getCompleted(at, at + CHUNK - 1);
-      right += jobs.filter(({ id, returnvalue }) =>
-        isDeepStrictEqual(returnvalue, this.#traffic.expectedResult(Number(id) - this.#firstId)),
+      right += jobs.filter(
+        ({ id, parent, returnvalue }) =>
+          !parent && isDeepStrictEqual(returnvalue, this.#traffic.expectedResult(Number(id) - this.#firstId)),
       ).length;
     }
     return right === count ? undefined : `${right} of ${count} results are correct`;

@@ -64,13 +64,13 @@ export class CeleryWorkload {
     return backend.dbsize();
   }
 
-  /** Returns the number of results, and whether no message is still queued or held. */
+  /** Returns the numbers of results and of queued messages, and whether no message is still queued or held. */
   async progress() {
     const [results, [[, queued], [, held]]] = await Promise.all([
       this.countCompleted(this.#backend),
       this.#broker.pipeline().llen(QUEUE).hlen('unacked').exec(),
     ]);
-    return { completed: results, idle: queued === 0 && held === 0 };
+    return { completed: results, queued, idle: queued === 0 && held === 0 };
   }
 
   /**

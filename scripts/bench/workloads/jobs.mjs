@@ -2,7 +2,15 @@
 import { CeleryWorkload } from './celery.mjs';
 
 export class JobsWorkload extends CeleryWorkload {
-  countCompleted(backend) {
-    return backend.zcard('celeriac:jobs:status:completed');
+  #children = 0;
+
+  stage(count, kind) {
+    this.#children = kind?.children ?? 0;
+    return super.stage(count, kind);
+  }
+
+  /** Counts a parent and its children as one. */
+  async countCompleted(backend) {
+    return Math.floor((await backend.zcard('celeriac:jobs:status:completed')) / (1 + this.#children));
   }
 }
