@@ -77,6 +77,8 @@ export interface ReleasingCall extends UniqueCall {
   /** How the task's run finished. Null if the task did not do its work, in which case a duplicate may run instead. */
   readonly run: 'ended' | 'terminated' | 'replaced' | null;
   readonly storesOutcome: boolean;
+  /** The links that the run has dropped, such as `chain`, separated by spaces. Joined calls drop them too. */
+  readonly dropped?: string;
 }
 
 export interface OutgoingMessage extends UniqueMessage {
@@ -128,6 +130,7 @@ export type EnterResult =
       readonly of: string;
       readonly isStored: boolean;
       readonly isReplaced?: true;
+      readonly dropped?: string;
     } & ParkDelay);
 
 export interface Released {
@@ -223,6 +226,7 @@ export const RELEASE_UNIQUE = defineChunk<ReleasingCall, Released>(
   (call) => ({
     ...callFields(call),
     run: call.run,
+    dropped: call.dropped,
     stored: call.storesOutcome,
   }),
 );

@@ -28,6 +28,7 @@ import { uniqueReader } from '../unique/key.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 import { continuationOf, originOf, predecessors } from '../../continuation/worker/continuation.ts';
 import { HeldKeys } from './held-keys.ts';
+import { dropLinks, droppedLinks } from '../../../worker/request/apply-changes.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
@@ -230,6 +231,8 @@ export class UniqueGate {
       return ended.seconds > 0 ? this.#wait(request, call, ended) : this.#enter(request, call, true);
     }
     this.#log(request, `it gets the outcome of ${ended.of}, which had the same key`);
+    // The handler's decision not to continue is part of its outcome.
+    dropLinks(request, ended.dropped?.split(' ') ?? []);
     await settlement.settle(request, { kind: 'joined', outcome });
     return false;
   }
@@ -251,7 +254,8 @@ export class UniqueGate {
   async #release(request: Request): Promise<void> {
     const call = this.#callOf(request);
     if (call === null) return;
-    const releasing = { ...call, run: runOf(request), storesOutcome: this.#stores(request) };
+    const dropped = droppedLinks(request).join(' ');
+    const releasing = { ...call, run: runOf(request), storesOutcome: this.#stores(request), dropped };
     const { isAwaited } = await this.#calls.retry('free a key', () => this.#uniques.release(releasing));
     this.#released.set(request, isAwaited);
   }

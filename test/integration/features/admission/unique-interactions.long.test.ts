@@ -1,7 +1,7 @@
 /** The option `unique` together with retries, revokes, time limits, dead letters, chords and jobs, on one real worker. */
 import { afterEach, beforeAll, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
-import { Celeriac, chord, group, JobManager, type AsyncResult } from '../../../../src/index.ts';
+import { Celeriac, chain, chord, group, JobManager, type AsyncResult } from '../../../../src/index.ts';
 import { changeCrashes, addCrash } from '../../../../src/protocol/crashes.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
@@ -50,6 +50,16 @@ beforeAll(async () => {
       return note;
     });
   }
+  for (const release of ['done', 'started'] as const)
+    app.task(
+      `drops.${release}`,
+      { bind: true, unique: { onDuplicate: 'join', until: release } },
+      (task, link: 'chain' | 'callbacks', note: string) => {
+        task.request[link] = release === 'done' ? null : [];
+        return work(note);
+      },
+    );
+  app.task('follows', (_result: string, note: string) => work(note));
   app.task('all', (notes: string[]) => notes);
   autoClose(await startTestWorker(app, { concurrency: 10 }));
 });
@@ -125,6 +135,29 @@ test.each(MODES)(
 test('a handler that keeps running after its hard time limit still holds its unique key', async () => {
   expect(await outcome(await send('skip', 'overrun', 'slow', { timeLimit: 0.05 }))).toMatch(/0\.05/u);
   expect(await outcome(await send('skip', 'overrun', 'second'))).toBe('duplicate');
+});
+
+test.each([
+  ['chain', 'done', 'callbacks'],
+  ['callbacks', 'started', 'chain'],
+])('a joined duplicate drops its %s if the holder has dropped its own (until: %s)', async (link, release, kept) => {
+  const follows = (note: string) => app.signature('follows', { args: [note] });
+  const call = (note: string) => {
+    const first = app.signature(`drops.${release}`, { args: [link, note], taskId: `${link} ${note}`, queue: link });
+    first.link(follows(`callbacks of ${note}`));
+    return chain(first, follows(`chain of ${note}`)).applyAsync();
+  };
+  await call('slow');
+  await call('joined');
+  // With until 'started', only a call that is sent before the holder's start is a duplicate.
+  await app.control.addConsumer(link);
+  await started('slow');
+  gate.resolve(undefined);
+  expect(await outcome(app.asyncResult(`${link} joined`))).toBe('slow');
+  // Followers are sent before the result is stored, so any that was sent has started before this task ends.
+  await outcome(await app.sendTask('all', { args: [[]] }));
+  await Promise.all([started(`${kept} of joined`), started(`${kept} of slow`)]);
+  expect(runs.toSorted()).toEqual([`${kept} of joined`, `${kept} of slow`, 'slow']);
 });
 
 test('duplicate calls that wait for the result of a terminated unique task fail with the same error', async () => {

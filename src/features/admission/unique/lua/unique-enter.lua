@@ -107,7 +107,7 @@ local function fetch_outcome(call, ended)
   end
   return {
     kind = 'ended', of = ended.id, isStored = ended.stored == '1', isReplaced = ended.replaced and true or nil,
-    seconds = seconds, dueAt = call.now + seconds,
+    dropped = ended.dropped, seconds = seconds, dueAt = call.now + seconds,
   }
 end
 

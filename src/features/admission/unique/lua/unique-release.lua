@@ -15,6 +15,7 @@ local function remember_run(call, name, holder)
   if call.mode ~= 'join' then return save_last(name, last, seconds) end
   local run = run_name(call.id, call.key)
   if call.run ~= 'replaced' then
+    last.dropped = call.dropped
     -- If this is the last part of a replacement, tell the joined calls that it has ended.
     local remaining = name ~= run and redis.call('TTL', key_unique(prefix, run)) or 0
     if remaining > 0 then save_last(run, last, math.max(remaining, seconds)) end
