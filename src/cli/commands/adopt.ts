@@ -21,6 +21,7 @@ import { appModule, remoteTasksModule } from '../adopt/typescript.ts';
 import type { GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_CANTCREAT, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { print } from '../base/printing.ts';
+import { signalled } from '../process/signalled.ts';
 
 interface AdoptFlags {
   readonly python?: string;
@@ -78,8 +79,9 @@ async function verifyFolder(pythonApp: string, python: string, out: string, opti
   const [{ app }, { verify }] = await Promise.all([openApp(source), import('../adopt/verify/verify.ts')]);
   configureFrom(app, source);
   const interruption = new AbortController();
-  for (const name of ['SIGINT', 'SIGTERM'] as const)
-    process.once(name, () => interruption.abort(new CommandError(EX_FAILURE, 'Error: the checks were interrupted')));
+  void signalled(['SIGINT', 'SIGTERM'], app.logger).then(() =>
+    interruption.abort(new CommandError(EX_FAILURE, 'Error: the checks were interrupted')),
+  );
   if (!(await verify({ app, pythonApp, python, signal: interruption.signal }))) process.exitCode = EX_FAILURE;
 }
 

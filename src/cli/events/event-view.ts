@@ -8,6 +8,7 @@ import type { Celeriac } from '../../app/app.ts';
 import type { NodeReply } from '../../client/control/mailbox.ts';
 import { EventRates } from '../../events/rates.ts';
 import { ClusterState } from '../../events/state.ts';
+import { signalled } from '../process/signalled.ts';
 import { renderScreen, maxTaskRows, type Page } from './event-screen.ts';
 import { packageVersion } from '../../util/system/package-version.ts';
 import { pythonStr } from '../base/wire-json.ts';
@@ -67,7 +68,7 @@ export class EventView {
       input.on('keypress', onKey);
       input.resume();
       output.on('resize', onResize);
-      for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, this.#quit);
+      void signalled(['SIGTERM', 'SIGINT'], app.logger).then(this.#quit);
       this.#draw();
       await ended;
     } finally {

@@ -90,3 +90,13 @@ test('the live view of events sets the rate limit that is typed, and shows why a
   input.write(' c');
   await shows('Redis refused the command');
 });
+
+test('the live view of events ends on SIGINT, and outlives a repeated signal', async () => {
+  const input = Object.assign(new PassThrough(), { setRawMode: () => undefined }) as unknown as ReadStream;
+  const output = Object.assign(new PassThrough(), { columns: 120, rows: 24 }) as unknown as WriteStream;
+  const running = new EventView({ app, input, output, hasColor: false }).run();
+  await until('the view to open', () => input.listenerCount('keypress') > 0);
+  // Without a listener, a signal kills the process.
+  expect([process.emit('SIGINT'), process.emit('SIGINT')]).toEqual([true, true]);
+  await running;
+});

@@ -330,14 +330,19 @@ app.conf.broker_transport_options = app.conf.result_backend_transport_options = 
   });
 });
 
-test('SIGINT aborts --verify, which still deletes its probe data', async () => {
-  // Python interrupts the command while it stores a result, after celeriac has stored some of its own.
+test('SIGINT aborts --verify, which still deletes its probe data if npx repeats the signal', async () => {
+  // Python interrupts the command while it stores a result, after celeriac has stored some of its own, and again
+  // during the clean-up.
   const shop = new Shop(`import os, signal
 from celery.backends.redis import RedisBackend
 class Interrupting(RedisBackend):
     def mark_as_done(self, *args, **kwargs):
         os.kill(os.getppid(), signal.SIGINT)
         super().mark_as_done(*args, **kwargs)
+    repeats = [signal.SIGINT]
+    def forget(self, *args):
+        if self.repeats: os.kill(os.getppid(), self.repeats.pop())
+        super().forget(*args)
 app = Celery('shop', broker=URL, backend='shop:Interrupting+' + URL)`);
   const ended = await shop.adopt('--verify');
   expect([ended.code, ended.stderr, linesOf('ok', ended).at(-1)]).toEqual([
