@@ -32,6 +32,7 @@ function ranked(title: string, text = report): string[] {
 test('tasks without the ORM can move whole, and those with network I/O come first', () => {
   const free = 'shows no use of the ORM or of a Python-only package';
   expect(ranked('Can move whole')).toEqual([
+    `download does network I/O (urlopen), and ${free}`,
     `ping does network I/O (requests.post), and ${free}`,
     `notify does network I/O (session.get, through fetch), and ${free}`,
     ...['add', 'fan_out', 'recursive', 'shadowed'].map((name) => `${name} ${free}`),
@@ -54,6 +55,7 @@ test('tasks that are tied to Python, with no network I/O within two calls, shoul
     `catches uses the ORM (User.objects.get, through load), ${none}`,
     `class_method uses the ORM (Item.resolve_all), ${none}, but some code was not read (Item.resolve_all)`,
     `direct uses the ORM (User.objects.get, through catches > load), ${none}`,
+    `each_item uses the ORM (Item.objects.all), ${none}, but some code was not read (item.update)`,
     `far uses the ORM (transaction.atomic), ${none}, but some code was not read (fetch, through far_relay > relay)`,
     `inherited uses the ORM (User.objects.get, through load), ${none}, but some code was not read (load().email_user)`,
     `method uses the ORM (Item.objects.filter), ${none}, but some code was not read (item.resolve)`,
@@ -62,11 +64,14 @@ test('tasks that are tied to Python, with no network I/O within two calls, shoul
 });
 
 test('a task that depends on code that was not read is never said to move whole', () => {
-  expect(ranked('Read these yourself')).toEqual(
+  const [ownClient, ...others] = ranked('Read these yourself');
+  expect(ownClient).toBe('own_client does network I/O (Shop), and depends on code that was not read (Shop().sync)');
+  expect(others).toEqual(
     [
       ['computed', 'a computed function'],
       ['deep', 'load, through outer > inner'],
       ['each_handler', 'handler.resolve'],
+      ['each_pickled', 'user.save'],
       ['generated', 'code whose source is missing'],
       ['imports_late', 'work'],
       ['lazy', 'client.send'],
@@ -91,7 +96,7 @@ test('ranking runs no task, lazy object or import, and says that it is an estima
 
 test('the printed report has the first five tasks of each verdict', () => {
   expect(ranked('Can move whole', first.stdout)).toEqual(ranked('Can move whole').slice(0, 5));
-  expect(first.stdout).toMatch(/### Can move whole: 6\n[^#]*And 1 more \(see adopt-report\.md\)/u);
+  expect(first.stdout).toMatch(/### Can move whole: 7\n[^#]*And 2 more \(see adopt-report\.md\)/u);
 });
 
 test('another verdict does not fail --check', async () => {

@@ -64,6 +64,24 @@ cut.apply_async(countdown=1), print(queue=cut)`,
     expect(output).toContain(`Callers of shop.resize pass queue=, which overrides its route: ${callers}.`);
   });
 
+  test('adopt names the retries that pass a queue', async () => {
+    project.write(
+      'retrying.py',
+      `from celery import current_task, shared_task
+@shared_task(bind=True, name='bound')
+def bound(self):
+    raise self.retry(queue='slow')
+@shared_task(name='current')
+def current(): current_task.retry(queue='slow')
+@shared_task(bind=True, name='plain')
+def plain(self): self.retry(countdown=1)
+def helper(): bound.retry(queue='slow')`,
+    );
+    expect(await adopt(`import retrying\n${routed('')}`)).toContain(
+      'queue\n\n- `bound`: retrying.py:4, retrying.py:9\n- `current`: retrying.py:6\n\n',
+    );
+  });
+
   test('adopt reports an undeclared queue as a blocker if a migrated task or task_routes uses it, and otherwise as a note', async () => {
     const note = await adopt(routed(`${STRICT}, task_routes={'shop.mail': {'queue': 'node'}}`));
     expect(note).toMatch(/## Blockers[^#]*### Queues that are not declared\n\n- `node`: shop\.mail\n\n/u);

@@ -48,6 +48,8 @@ HARMLESS_METHODS = {*PLAIN_ATTRIBUTES, *ORM_ATTRIBUTES, *dir(set)} | set("""
     all filter filter_by exclude order_by annotate aggregate distinct only defer first last exists iterator none query scalars
     s si set delay apply_async delay_on_commit apply_async_on_commit
 """.split())
+# The functions that pass on the items of their arguments.
+ITERATORS = "enumerate zip sorted reversed list tuple set".split()
 
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda)
 MISSING = object()
@@ -99,6 +101,31 @@ class Reader:
         """Notes the call of a method on a value whose class is not known."""
         if name not in HARMLESS_METHODS:
             self.note("unread" if name in own_methods() else "method", text, via)
+        elif self.is_own_method(name, "orm"):
+            # A model has given a usual name, such as `update`, to a method of its own.
+            self.note("method", text, via)
+
+    def is_own_method(self, name, kind):
+        """Returns true if the app defines the method in a subclass of a model (`orm`) or of a client (`network`)."""
+        return any(self.kind_of(owner) == kind for owner in own_methods().get(name, []))
+
+    def read_local_method(self, expression, scope, text, via):
+        """Judges the call of a method on a variable or a result by where that value comes from."""
+        origins = list(scope.origins(expression.value, set()))
+        is_io = origins and all(self.is_io(scope.lookup(root), names) for root, names in origins)
+        if is_io and not self.is_own_method(expression.attr, "network"):
+            return
+        # An item of an argument may be any object, like the argument itself.
+        if not via and expression.attr not in HARMLESS_METHODS and any(root in scope.parameters for root, _ in origins):
+            self.note("unread", text, via)
+        self.note_method(expression.attr, text, via)
+
+    def is_io(self, value, names):
+        """Returns true for `open` and for a network client, whose results are no objects of the app."""
+        for name in names:
+            if issubclass(type(value), (types.ModuleType, Unloaded)):
+                value = attribute_of(value, name)
+        return value is open or (value is not MISSING and self.kind_of(value) == "network")
 
     def follow(self, function, owner, via):
         if function in self.seen:
@@ -127,7 +154,7 @@ class Reader:
             elif not via and getattr(root, "id", None) in scope.parameters and root.id not in scope.assigned and names[0] not in PLAIN_ATTRIBUTES:
                 self.note("unread", f"{text}, an attribute of an argument", via)
             if value is MISSING and names and is_called:
-                self.note_method(names[-1], text, via)
+                self.read_local_method(expression, scope, text, via)
         for name in (sent_name(each) for each in ast.walk(node) if isinstance(each, ast.Call)):
             if name is not None and name not in self.task.app.tasks:
                 self.note("handoff", name, via)
@@ -215,8 +242,10 @@ class Scope:
                 self.values[name] = cell.cell_contents
             except ValueError:
                 self.values[name] = MISSING
-        imported = {}
+        imported, self.sources = {}, collections.defaultdict(list)
         for each in ast.walk(node):
+            for name, source in bindings_in(each):
+                self.sources[name].append(source)
             if isinstance(each, ast.arg):
                 self.values[each.arg] = MISSING
             elif isinstance(each, ast.Name) and isinstance(each.ctx, ast.Store):
@@ -238,6 +267,36 @@ class Scope:
 
     def lookup(self, name):
         return collections.ChainMap(self.values, self.function.__globals__, vars(builtins)).get(name, MISSING)
+
+    def origins(self, node, seen):
+        """Yields the name and the attributes at which a value starts, through calls, indexes, variables and loops."""
+        root, names = split(node)
+        if isinstance(root, ast.Call):
+            inner = root.args if getattr(root.func, "id", None) in ITERATORS else [root.func]
+        elif isinstance(root, (ast.Subscript, ast.Await)):
+            inner = [root.value]
+        elif isinstance(root, ast.Name) and root.id in self.sources and root.id not in seen:
+            seen.add(root.id)
+            inner = self.sources[root.id]
+        else:
+            inner = []
+            yield getattr(root, "id", None), names
+        for each in inner:
+            yield from self.origins(each, seen)
+
+
+def bindings_in(node):
+    """Returns each variable that an assignment, a loop or `with` sets, with the expression that it comes from."""
+    if isinstance(node, (ast.For, ast.AsyncFor, ast.comprehension)):
+        targets, source = [node.target], node.iter
+    elif isinstance(node, ast.withitem) and node.optional_vars:
+        targets, source = [node.optional_vars], node.context_expr
+    elif isinstance(node, ast.Assign):
+        targets, source = node.targets, node.value
+    else:
+        return []
+    names = (each for target in targets for each in ast.walk(target) if isinstance(each, ast.Name))
+    return [(each.id, source) for each in names if isinstance(each.ctx, ast.Store)]
 
 
 def references_in(function):

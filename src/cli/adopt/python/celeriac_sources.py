@@ -12,7 +12,7 @@ import types
 from celeriac_code import django_task_of, is_django_task, run_of
 
 # The methods of tasks, signatures and apps that accept a queue.
-SENDERS = "apply_async apply_async_on_commit set signature subtask send_task using".split()
+SENDERS = "apply_async apply_async_on_commit set signature subtask send_task using retry".split()
 QUEUE_ARGUMENT = re.compile(rb"\bqueue(?:_name)?\s*=")
 SKIPPED_FILES = re.compile(r"(?:\..*|tests?|test_.*|.*_test\.py|tests\.py|migrations|node_modules|(?:site|dist)-packages)$")
 
@@ -49,11 +49,15 @@ def own_values():
 
 @functools.lru_cache(maxsize=None)
 def own_methods():
-    """Returns the names of the methods that the app's classes define."""
+    """Maps the name of each method that the app's classes define to those classes."""
     modules = {vars(module).get("__name__") for module in own_modules()}
     classes = (value for value in own_values() if issubclass(type(value), type) and str(vars(value).get("__module__")) in modules)
-    kinds = (types.FunctionType, staticmethod, classmethod)
-    return {name for each in classes for name, member in vars(each).items() if type(member) in kinds}
+    methods = {}
+    for each in classes:
+        for name, member in vars(each).items():
+            if type(member) in (types.FunctionType, staticmethod, classmethod):
+                methods.setdefault(name, []).append(each)
+    return methods
 
 
 def find_unregistered_tasks(tasks, found):
@@ -81,8 +85,12 @@ def own_files():
 def find_callers(tasks, found):
     """Reports the calls that pass a queue. Files are not imported, so a task is recognized by its name or that of its function."""
     by_name = {task.name: [(task.name, "")] for task in tasks}
+    by_place = {}
     for task in tasks:
         function = inspect.unwrap(run_of(task))
+        code = getattr(function, "__code__", None)
+        if code is not None:
+            by_place.setdefault((code.co_filename, code.co_firstlineno), []).append((task.name, ""))
         by_name.setdefault(getattr(function, "__name__", ""), []).append((task.name, str(getattr(function, "__module__", ""))))
     for path, shown in own_files():
         try:
@@ -93,15 +101,24 @@ def find_callers(tasks, found):
             continue  # Python cannot import this file either.
         imports = [(node.module or "", alias) for node in nodes if isinstance(node, ast.ImportFrom) for alias in node.names]
         imported = {alias.asname or alias.name: [*module.split("."), alias.name] for module, alias in imports}
-        for call in filter(passes_queue, nodes):
+        for call in sorted(filter(passes_queue, nodes), key=lambda each: each.lineno):
             first, *rest = target_of(call) or [""]
             *owners, name = [*imported.get(first, [first]), *rest]
             module = ".".join(filter(None, owners)) or shown[: -len(".py")].replace(os.sep, ".")
             candidates = by_name.get(name, [])
+            if not candidates and getattr(call.func, "attr", None) == "retry":
+                # `self.retry` and `current_task.retry` belong to the task whose function contains them.
+                candidates = [each for line in enclosing_lines(call, nodes) for each in by_place.get((path, line), [])]
             # Functions of several modules may have one name.
             exact = [each for each in candidates if f".{each[1]}".endswith(f".{module}")]
             for task_name, _ in exact or candidates:
                 found("caller", task_name, f"{shown}:{call.lineno}")
+
+
+def enclosing_lines(call, nodes):
+    """Returns the first line of each function around a call, which is that of its first decorator."""
+    functions = (node for node in nodes if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)))
+    return [[*each.decorator_list, each][0].lineno for each in functions if each.lineno <= call.lineno <= each.end_lineno]
 
 
 def passes_queue(node):

@@ -35,9 +35,15 @@ class Service:
     def run(self): load(1)
 
 
+class Shop(requests.Session):
+    def sync(self): load(1)
+
+
 class Item(models.Model):
     class Meta: app_label = "auth"
     def resolve(self): fetch(self.url)
+    def read(self): fetch(self.url)
+    def update(self): fetch(self.url)
     @classmethod
     def resolve_all(cls): fetch("all")
 
@@ -71,6 +77,12 @@ def ping(self, options):
     requests.post(options.url).raise_for_status()
     raise self.retry()
 
+@app.task
+def download(url):
+    from urllib.request import urlopen
+    with urlopen(url) as response, open("copy") as file:
+        return [urlopen(url).read().decode(), response.read(), file.read()]
+
 @shared_task
 def notify(urls): return list(map(fetch, urls.split()))
 
@@ -83,7 +95,9 @@ def fan_out(ids):
 def recursive(n): return n and recursive(n - 1)
 
 @app.task
-def shadowed(requests, load): return requests.get(load)
+def shadowed(requests, load):
+    for row in load: row.update(name=row["name"].strip())
+    return requests.get(load)
 
 
 # Worth splitting
@@ -144,6 +158,10 @@ def method(pk):
     item.resolve()
 
 @app.task
+def each_item():
+    for item in Item.objects.all(): item.update()
+
+@app.task
 def class_method(): Item.resolve_all()
 
 @app.task
@@ -172,6 +190,9 @@ def deep(): outer()
 def service(): Service().run()
 
 @app.task
+def own_client(): Shop().sync()
+
+@app.task
 def computed(name): HANDLERS[name]()
 
 @app.task
@@ -179,6 +200,10 @@ def lazy(): client.send()
 
 @app.task
 def pickled(user): user.save()
+
+@app.task
+def each_pickled(users):
+    for _, user in enumerate(users.values()): user.save()
 
 @app.task
 def imports_late():
