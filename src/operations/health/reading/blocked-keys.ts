@@ -1,7 +1,7 @@
 /** Finds the calls that keep retrying while later tasks with their `keepOrder` key wait. The queue shows nothing of it. */
 import { countWaiting, retainedPermits } from '../../../features/admission/limits/holders.ts';
 import type { TaskRecord } from '../../../features/history/record.ts';
-import type { FleetPorts } from '../../base/fleet.ts';
+import { Fleet, type FleetPorts } from '../../base/fleet.ts';
 import type { BlockingCall } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 import { retryingSince } from './runs.ts';
@@ -14,7 +14,8 @@ export class BlockedKeys {
   #limitKeys: ReadonlyMap<string, string> = new Map();
 
   /** Asks Redis only if a call has been retrying for long. */
-  async read({ redis, settings, queueNames }: FleetPorts, tasks: readonly TaskRecord[]): Promise<BlockingCall[]> {
+  async read(ports: FleetPorts, tasks: readonly TaskRecord[]): Promise<BlockingCall[]> {
+    const { redis, settings } = ports;
     const nowMs = Date.now();
     const suspects = tasks.flatMap((task) => {
       const { id, name, queue, state, atMs } = task;
@@ -29,12 +30,13 @@ export class BlockedKeys {
       return limitKey === undefined ? [] : [{ ...call, limitKey }];
     });
     this.#limitKeys = new Map(holders.map(({ id, limitKey }) => [id, limitKey]));
+    // Only the event of a call's first send names its queue, and the recording may have begun later.
+    const knownQueues = holders.some(({ queue }) => queue === undefined) ? (await Fleet.open(ports)).knownQueues : [];
     const counted = holders
       .toSorted((a, b) => a.sinceMs - b.sinceMs)
       .slice(0, MAX_CALLS)
       .map(async (call) => {
-        // Only the event of its first send names the queue, and the recording may have begun later.
-        for (const queue of call.queue === undefined ? queueNames : [call.queue]) {
+        for (const queue of call.queue === undefined ? knownQueues : [call.queue]) {
           const waiting = await countWaiting(redis, settings.keys, queue, call.limitKey);
           if (waiting > 0) return [{ ...call, queue, waiting }];
         }
