@@ -34,7 +34,7 @@ import {
   withOverrides,
   type ArgumentChanges,
 } from './rerun-arguments.ts';
-import { savedWork } from './saved-work.ts';
+import { savedWork } from '../state/saved-work.ts';
 import type { SourceQueues } from './source-queues.ts';
 import { sendingWith } from '../../tasks/context/passed-headers.ts';
 import { rejectOtherScope, requireScope, resultNote } from './rerun-scope.ts';

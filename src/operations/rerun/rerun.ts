@@ -17,7 +17,7 @@ import { RerunLock } from '../../features/history/rerun-lock.ts';
 import type { RerunReply } from '../../features/history/scripts.ts';
 import type { ArgumentChanges } from './rerun-arguments.ts';
 import { planRerun, refuse, type RequeuePlan, type RerunPlan, type RerunPorts } from './rerun-plan.ts';
-import { savedWork } from './saved-work.ts';
+import { savedWork } from '../state/saved-work.ts';
 import { UNKNOWN_CALL } from '../../backend/progress.ts';
 import { callOf, readCall } from '../../features/jobs/store/call.ts';
 import { Progress } from '../../features/jobs/store/call-progress.ts';

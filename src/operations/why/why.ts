@@ -19,6 +19,7 @@ import { ABSENT_STATES, type Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { CONFIRM_AFTER_MS, MAX_MESSAGES } from '../state/survey.ts';
 import { withAwaitedSteps } from './awaited-steps.ts';
+import { jobAdvice } from './job-advice.ts';
 import { predecessorsOf } from './predecessors.ts';
 import { QueueConsumers } from './queue-consumers.ts';
 import { stallAdvice } from './stall-advice.ts';
@@ -50,7 +51,7 @@ export async function why(ports: OperationsPorts, taskId: string, options: WhyOp
   const fleet = await Fleet.open(ports, timeout);
   const facts = await new TaskLocator(ports, fleet, taskId, { ...options, maxMessages }).locate();
   const whereabouts = explain(facts, await hasUnsentRerun(ports, facts));
-  const advice = (await stallAdvice(ports, fleet, facts)) ?? whereabouts.advice;
+  const advice = (await stallAdvice(ports, fleet, facts)) ?? (await jobAdvice(ports, facts)) ?? whereabouts.advice;
   return withAwaitedSteps(ports, { ...whereabouts, advice });
 }
 

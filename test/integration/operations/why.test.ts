@@ -1,6 +1,7 @@
 /** `why` for a task in each place, with a real worker. */
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, expect, test } from '@jest/globals';
@@ -205,6 +206,34 @@ test('why reports a task that a dead worker had taken, and suggests a rerun', as
   });
   await client.history.rerun(id);
   expect(await client.why(id)).toMatchObject({ place: 'queued' });
+});
+
+test('why suggests resuming a job that was lost with its worker, or restarting it if it has saved nothing', async () => {
+  const own = server.freshDb();
+  const client = autoClose(new Celeriac('why', { brokerUrl: own, resultBackend: own }));
+  const settings = { celeriac_lease_seconds: 1, task_track_started: true };
+  const incidents = join(root, 'test', 'fixtures', 'apps', 'incidents.mjs');
+  const worker = await startWorker({ broker: own }, { app: incidents, settings, args: ['-c', '2'] });
+  const saved = closedGate().path;
+  const saving = await client.sendTask('incidents.early-steps', { args: [saved] });
+  const plain = await client.sendTask('incidents.early-job');
+  const manager = autoClose(new JobManager(client));
+  await until('the jobs to run', async () => (await plain.state()) === 'STARTED' && existsSync(saved));
+  await worker.kill();
+  const adviceFor = async (id: string): Promise<string | null> => {
+    let found: Whereabouts | undefined;
+    await until(
+      'the job to be lost',
+      async () => (found = await client.why(id, { timeout: 0.1 })).taskState === 'LOST',
+    );
+    return (found as Whereabouts).advice;
+  };
+  expect(await Promise.all([saving.id, plain.id].map(adviceFor))).toEqual([
+    `Resume the job, which keeps its finished work: celeriac jobs resume ${saving.id}`,
+    `Restart the job: celeriac jobs restart ${plain.id}`,
+  ]);
+  await Promise.all([manager.resumeJob(saving.id), manager.restartJob(plain.id)]);
+  expect(await client.broker.command('LLEN', 'celery')).toBe(2);
 });
 
 test('why reports its progress through a long queue, and says when it reaches maxMessages', async () => {

@@ -3,10 +3,13 @@ import { ANY_CALL } from '../../backend/progress.ts';
 import { readCheckpoint } from '../../features/jobs/store/checkpoint-format.ts';
 import { STEP_COUNT } from '../../features/jobs/store/journal-fields.ts';
 import { jobKeys } from '../../features/jobs/store/keys.ts';
-import type { HistoryPorts } from './ports.ts';
+import type { OperationsPorts } from '../base/ports.ts';
 
 /** Returns null if nothing is saved, or if it cannot be read: the answer only selects a note or an advice. */
-export async function savedWork({ backend, config }: HistoryPorts, id: string): Promise<'steps' | 'checkpoint' | null> {
+export async function savedWork(
+  { backend, config }: OperationsPorts,
+  id: string,
+): Promise<'steps' | 'checkpoint' | null> {
   const keys = jobKeys(config);
   const address = { key: keys.checkpoint(id), hash: keys.results(id), call: ANY_CALL };
   try {
