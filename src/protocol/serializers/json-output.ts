@@ -5,18 +5,36 @@
 
 const KEPT_BYTES = 64 * 1024;
 /** From this length on, a call into Node.js copies a string faster than a loop does. */
-const LONG = 128;
-const NEEDS_ESCAPE = /[^ !#-[\]-~]/;
-const [QUOTE, BACKSLASH] = [0x22, 0x5c];
+const LONG = 64;
+const PRINTABLE = /^[ -~]*$/;
+const [SPACE, BACKSLASH, LETTER_U] = [0x20, 0x5c, 0x75];
 const HEX = Buffer.from('0123456789abcdef');
-/** By character code: the letter of its short escape. */
-const LETTERS = new Map(
+const SHORT_ESCAPES = new Map(
   ['""', '\\\\', '\bb', '\ff', '\nn', '\rr', '\tt'].map((pair) => [codeAt(pair, 0), codeAt(pair, 1)]),
 );
+/** By ASCII code: the character after the backslash of its escape, or 0 if it needs none. */
+const ESCAPES = Uint8Array.from(
+  { length: 0x7f },
+  (_, code) => SHORT_ESCAPES.get(code) ?? (code < SPACE ? LETTER_U : 0),
+);
+
+/** Text is escaped from a copy of its UTF-16 code units, which a loop reads about twice as fast as a string. */
+const PIECE_LENGTH = 2048;
+const piece = Buffer.allocUnsafeSlow(2 * PIECE_LENGTH);
+const units = new DataView(piece.buffer);
 
 /** `text.charCodeAt` is looked up for every character once a function has seen more than four of V8's kinds of string. */
 function codeAt(text: string, at: number): number {
   return String.prototype.charCodeAt.call(text, at);
+}
+
+function escapeOf(code: number): number {
+  return code < 0x7f ? (ESCAPES[code] as number) : LETTER_U;
+}
+
+/** One character class without the quote and the backslash takes three times as long on base64. */
+function needsEscape(text: string): boolean {
+  return text.includes('"') || text.includes('\\') || !PRINTABLE.test(text);
 }
 
 export class JsonOutput {
@@ -46,28 +64,58 @@ export class JsonOutput {
     this.#length = start + length;
   }
 
+  /** Appends one ASCII character. */
+  character(text: string): void {
+    this.#reserve(1)[this.#length++] = codeAt(text, 0);
+  }
+
+  /** Appends a separator, and the space that Python writes after it. */
+  separator(text: ',' | ':'): void {
+    const bytes = this.#reserve(2);
+    bytes[this.#length++] = codeAt(text, 0);
+    bytes[this.#length++] = SPACE;
+  }
+
   /** Appends a string literal. Like Python's `json.dumps`, it escapes everything but printable ASCII. */
   string(text: string): void {
     const { length } = text;
-    this.#reserve(length + 2)[this.#length++] = QUOTE;
-    if (length >= LONG && !NEEDS_ESCAPE.test(text)) this.raw(text);
-    else for (let from = 0; from < length; from += LONG) this.#escape(text, from, Math.min(length, from + LONG));
-    this.#reserve(1)[this.#length++] = QUOTE;
+    this.character('"');
+    if (length >= LONG && !needsEscape(text)) this.raw(text);
+    else {
+      const copied = length < LONG ? this.#copyUntilEscape(text, length) : 0;
+      for (let from = copied; from < length; from += PIECE_LENGTH) this.#escape(text.slice(from, from + PIECE_LENGTH));
+    }
+    this.character('"');
   }
 
-  #escape(text: string, from: number, to: number): void {
-    const bytes = this.#reserve('\\uXXXX'.length * LONG);
-    let end = this.#length;
-    for (let at = from; at < to; at += 1) {
+  /** Appends the characters before the first one that needs an escape, and returns their number. */
+  #copyUntilEscape(text: string, length: number): number {
+    const bytes = this.#reserve(length);
+    const start = this.#length;
+    let at = 0;
+    for (; at < length; at += 1) {
       const code = codeAt(text, at);
-      if (code >= 0x20 && code < 0x7f && code !== QUOTE && code !== BACKSLASH) {
+      if (escapeOf(code) !== 0) break;
+      bytes[start + at] = code;
+    }
+    this.#length = start + at;
+    return at;
+  }
+
+  #escape(text: string): void {
+    const size = piece.write(text, 'utf16le');
+    const bytes = this.#reserve('\\uXXXX'.length * text.length);
+    let end = this.#length;
+    for (let at = 0; at < size; at += 2) {
+      const code = units.getUint16(at, true);
+      const escape = escapeOf(code);
+      if (escape === 0) {
         bytes[end++] = code;
         continue;
       }
-      const letter = LETTERS.get(code);
       bytes[end++] = BACKSLASH;
-      bytes[end++] = letter ?? codeAt('u', 0);
-      if (letter === undefined)
+      bytes[end++] = escape;
+      if (escape === LETTER_U)
         for (let shift = 12; shift >= 0; shift -= 4) bytes[end++] = HEX[(code >> shift) & 0xf] as number;
     }
     this.#length = end;

@@ -102,12 +102,12 @@ function scalarText(value: unknown): string {
 }
 
 function encodeArray(items: readonly unknown[], ancestors: object[]): void {
-  output.raw('[');
+  output.character('[');
   for (let index = 0; index < items.length; index += 1) {
-    if (index > 0) output.raw(', ');
+    if (index > 0) output.separator(',');
     encode(items[index], ancestors);
   }
-  output.raw(']');
+  output.character(']');
 }
 
 function encodeObject(value: object, ancestors: object[]): void {
@@ -129,25 +129,25 @@ function encodeObject(value: object, ancestors: object[]): void {
 
 function encodeRecord(record: Readonly<Record<string, unknown>>, ancestors: object[]): void {
   let count = 0;
-  output.raw('{');
+  output.character('{');
   for (const key of Object.keys(record)) {
     const item = record[key];
     if (item !== undefined) encodeMember(count++, key, item, ancestors);
   }
-  output.raw('}');
+  output.character('}');
 }
 
 function encodeMap(map: ReadonlyMap<unknown, unknown>, ancestors: object[]): void {
   let count = 0;
-  output.raw('{');
+  output.character('{');
   for (const [key, item] of map) if (item !== undefined) encodeMember(count++, mapKey(key), item, ancestors);
-  output.raw('}');
+  output.character('}');
 }
 
 function encodeMember(index: number, key: string, item: unknown, ancestors: object[]): void {
-  if (index > 0) output.raw(', ');
+  if (index > 0) output.separator(',');
   output.string(key);
-  output.raw(': ');
+  output.separator(':');
   encode(item, ancestors);
 }
 
