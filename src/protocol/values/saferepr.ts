@@ -46,27 +46,38 @@ export function saferepr(
 
   /**
    * Appends a token. Returns false if the length limit has been reached; after that, only closing brackets are added.
+   * @param length - its number of characters, if it may have surrogate pairs
    */
-  const print = (token: string): boolean => {
+  const print = (token: string, length = token.length): boolean => {
     if (left !== null && left <= 0) {
       text += ', ...';
       return false;
     }
     text += token;
-    if (left !== null) left -= countCharacters(token);
+    if (left !== null) left -= length;
     return true;
+  };
+
+  const printText = (token: string): boolean => print(token, countCharacters(token));
+
+  const printString = (given: string): boolean => {
+    if (left !== null && left <= 0) return print('');
+    const shown = truncate(given, left);
+    const escaped = shown.includes("'") ? shown.replaceAll("'", "\\'") : shown;
+    // Counting with the quotes would make V8 copy the text.
+    return print(`'${escaped}'`, countCharacters(escaped) + 2);
   };
 
   const printValue = (given: unknown): boolean => {
     const item = typeof given === 'object' && given !== null ? wireView(given) : given;
-    if (typeof item === 'string') return print(left === null || left > 0 ? quoted(item, left) : '');
+    if (typeof item === 'string') return printString(item);
     const scalar = scalarRepr(item);
     if (scalar !== null) return print(truncate(scalar, left));
-    if (typeof item !== 'object' || item === null) return print(truncate(opaqueRepr(item), left));
-    if (types.isUint8Array(item)) return print(left === null || left > 0 ? formatBytes(item, left) : '');
+    if (typeof item !== 'object' || item === null) return printText(truncate(opaqueRepr(item), left));
+    if (types.isUint8Array(item)) return printText(left === null || left > 0 ? formatBytes(item, left) : '');
 
     const frame = frameOf(item);
-    if (frame === null) return print(truncate(opaqueRepr(item), left));
+    if (frame === null) return printText(truncate(opaqueRepr(item), left));
     const { open, close, items, name } = frame;
     // An empty set is printed as the literal `set()`, regardless of the depth limit.
     if (name === 'set' && items.length === 0) return print(truncate('set()', left));
@@ -79,7 +90,7 @@ export function saferepr(
   };
 
   const printEntry = ([key, item]: readonly [unknown, unknown]): boolean => {
-    const hasKey = typeof key === 'string' ? printValue(key) : print(saferepr(key, left, maxLevels));
+    const hasKey = typeof key === 'string' ? printString(key) : printText(saferepr(key, left, maxLevels));
     return hasKey && print(': ') && printValue(item);
   };
 
@@ -114,11 +125,6 @@ function frameOf(container: object): Frame | null {
   } catch {
     return null; // a getter of the object threw, so print it without its contents
   }
-}
-
-function quoted(text: string, maxLength: number | null): string {
-  const shown = truncate(text, maxLength);
-  return `'${shown.includes("'") ? shown.replaceAll("'", "\\'") : shown}'`;
 }
 
 /**

@@ -104,6 +104,18 @@ describe('saferepr', () => {
     );
   });
 
+  test('counts a surrogate pair as one character, in every kind of token', () => {
+    const valueOf = (text: string): unknown => [text, { [text]: 1 }, Symbol(text), new Map([[[text], 2]]), 'the end'];
+    const words = fc.string({ unit: fc.constantFrom('x', ' ', "'", '§') });
+    fc.assert(
+      fc.property(words, fc.integer({ min: 1, max: 90 }), (text, maxLength) => {
+        const plain = saferepr(valueOf(text), maxLength);
+        expect(saferepr(valueOf(text.replaceAll('§', '😀')), maxLength)).toBe(plain.replaceAll('§', '😀'));
+      }),
+      { seed: 82, numRuns: 1000 },
+    );
+  });
+
   test('stops reading a huge value at the length limit', () => {
     let reads = 0;
     const long = new Proxy(
