@@ -1,6 +1,6 @@
 /**
  * Publishes envelopes to the queues bound to an exchange, or over pub/sub for a fanout exchange. Messages published in
- * the same event loop iteration are sent as one chunk. Counterpart: kombu 5.6, transport/redis.py Channel._put and
+ * the same event loop iteration share a round trip. Counterpart: kombu 5.6, transport/redis.py Channel._put and
  * _put_fanout.
  *
  * If the connection is lost before the reply arrives, the command is resent. A queue still gets the message once
@@ -47,6 +47,8 @@ export class Producer {
       maxItems: 1000,
       maxBytes: 4_194_304,
       weigh: ({ text }) => text.length,
+      // Redis stores the first messages of a burst while this process encodes the rest.
+      startAtBytes: 65_536,
       maxInFlight: 4,
       run: (messages) => writer.write(messages),
     });
