@@ -1,4 +1,4 @@
-/** Worker, beat and manager go back to the latest release, over the data that the current ones have written. */
+/** Worker, beat and manager go back to 1.1.0 or 1.0.0, over the data that the current ones have written. */
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

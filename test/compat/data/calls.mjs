@@ -6,20 +6,9 @@
  *   node calls.mjs <built checkout>                      opens each calls.rdb beside this file
  *   node calls.mjs <built checkout> --make <folder>      makes one
  */
-import { copyFileSync, existsSync, mkdirSync, readdirSync, realpathSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { join, resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath, pathToFileURL } from 'node:url';
-import { isDeepStrictEqual } from 'node:util';
+import { item, makeOrCheck, openProgram, saveDump } from '../lib/dumps.mjs';
+import { sleep, until } from '../lib/processes.mjs';
 import { openRedis } from '../lib/resp.mjs';
-import { cleanEnv, cleanUp, folder, needRedis, project, start, startRedis, until } from '../lib/processes.mjs';
-
-const here = (name) => fileURLToPath(new URL(name, import.meta.url));
-const [checkout, verb, target] = process.argv.slice(2);
-needRedis();
-const root = realpathSync(resolve(checkout));
-const items = [];
 
 // While the dump is made, no worker consumes the queue "python", so a child that is sent there keeps its parent waiting.
 const PROGRAM = `
@@ -62,35 +51,12 @@ app.task('limited', { limits: { concurrency: 1 }, acksLate: true }, async (name)
 });
 `;
 
-try {
-  if (verb === '--make') await make(resolve(target));
-  else for (const name of readdirSync(here('.'))) if (existsSync(here(`${name}/calls.rdb`))) await check(here(name));
-} finally {
-  await cleanUp();
-}
-const whole = items.filter(Boolean).length;
-if (verb !== '--make') console.log(`${whole} of ${items.length} items opened whole`);
-process.exit(verb === '--make' || (whole > 0 && whole === items.length) ? 0 : 1);
-
-/** Loads the program as a client in this process, and starts its worker for the given queues. */
-async function open(server, queues, more = {}) {
-  const cwd = project(root, { 'tasks.mjs': PROGRAM });
-  const variables = { CELERY_BROKER_URL: server.url(0), CELERY_RESULT_BACKEND: server.url(1), ...more };
-  const env = cleanEnv({ ...variables, NODE_OPTIONS: `--require ${here('hostname.cjs')}` });
-  for (const name of Object.keys(process.env)) if (!(name in env)) delete process.env[name];
-  Object.assign(process.env, variables);
-  createRequire(import.meta.url)('./hostname.cjs');
-  const program = await import(pathToFileURL(join(cwd, 'tasks.mjs')));
-  const command = [join(root, 'dist/cli/main.js'), '-A', './tasks.mjs', 'worker', '-l', 'info', '-Q', queues];
-  await start(process.execPath, command, { env, cwd }).says(/ready/);
-  return program;
-}
+await makeOrCheck('calls.rdb', make, check);
 
 /** Saves the dump while the worker runs, so that the dump is what a crash would leave. */
-async function make(dir) {
-  const server = await startRedis();
-  const { app, manager } = await open(server, 'celery', { COMPAT_MAKING: '1' });
-  const [broker, results] = [await openRedis(server.port, 0), await openRedis(server.port, 1)];
+async function make(server, file) {
+  const { app, manager } = await openProgram(PROGRAM, server, 'celery', { COMPAT_MAKING: '1' });
+  const broker = await openRedis(server.port, 0);
   await manager.createJob('parent-job', { jobId: 'parent-job' });
   await app.sendTask('parent-task', { taskId: 'parent-task' });
   await manager.createJob('ahead', { jobId: 'ahead' });
@@ -112,30 +78,16 @@ async function make(dir) {
   if (status !== 'failed' || (await broker.call('LLEN', 'python')) !== 2)
     throw new Error('the jobs have not reached the states to be dumped');
 
-  for (const client of [broker, results])
-    for (const key of await client.call('KEYS', '*')) await client.call('PERSIST', key);
-  await broker.call('CONFIG', 'SET', 'rdbcompression', 'no');
-  await broker.call('SAVE');
-  mkdirSync(dir, { recursive: true });
-  copyFileSync(join(server.dir, 'dump.rdb'), join(dir, 'calls.rdb'));
+  await saveDump(server, file);
   await manager.close();
   await app.close();
 }
 
-async function item(name, look, right) {
-  const seen = await look().catch((error) => `${error.name}: ${error.message}`);
-  items.push(isDeepStrictEqual(JSON.parse(JSON.stringify(seen ?? null)), right));
-  console.log(
-    items.at(-1) ? `whole   ${name}` : `BROKEN  ${name}: ${JSON.stringify(seen)}, not ${JSON.stringify(right)}`,
-  );
-}
-
-async function check(dump) {
-  const dir = folder('redis');
-  copyFileSync(join(dump, 'calls.rdb'), join(dir, 'dump.rdb'));
-  const server = await startRedis({ dir });
+async function check(server) {
   // A waiting step gives up after result_expires, and the dump is older than the default.
-  const { app, manager } = await open(server, 'celery,python', { CELERY_RESULT_EXPIRES: String(20 * 365 * 86_400) });
+  const { app, manager } = await openProgram(PROGRAM, server, 'celery,python', {
+    CELERY_RESULT_EXPIRES: String(20 * 365 * 86_400),
+  });
   const outcome = (id) => app.asyncResult(id).get({ timeout: 120 });
   const again = async (taskId, word) => {
     await app.asyncResult(taskId).forget();
