@@ -122,10 +122,9 @@ async function endWaits(kind, size, endMs) {
   if (kind === 'sleep') await sleep(endMs - Date.now());
   else if (kind === 'value') await forEachJob(size, (id) => manager.sendToJob(id, 'wait', true));
   else {
+    const keys = (await backend.dbsize()) + (await broker.llen('unconsumed'));
     await startWorker('unconsumed');
-    await reach('the children', async () => -(await broker.llen('unconsumed')), 0);
-    await reach('their results', async () => (await broker.hlen('unacked')) <= (await parked()), 1);
-    await sleep(1000);
+    await reach("the children's results", () => backend.dbsize(), keys);
   }
 }
 
