@@ -96,13 +96,14 @@ async function idle() {
   return [percent(ofWorker, ms), percent(ofRedis, ms), `${startMs} ms`, `${Math.round(worker.pssMebibytes())} MiB`];
 }
 
-/** Makes the hourly check of all messages due at once. Returns its share of a core in an hour, and the slowest start. */
+/** Makes the periodic check of all messages due at once. Returns its share of a core in an hour, and the slowest start. */
 async function checkAll(size) {
   const [before, now] = [worker.cpuMicroseconds(), Date.now() / 1000];
-  const [, last] = await broker.zrange(PARKED, -1, -1, 'WITHSCORES');
-  const moving = broker.multi();
-  for (const key of [PARKED, 'unacked_index']) moving.zunionstore(key, 1, key, 'WEIGHTS', now / Number(last));
-  await moving.exec();
+  const fields = await broker.zrange(PARKED, 0, -1);
+  for (let from = 0; from < size; from += 1000) {
+    const scored = fields.slice(from, from + 1000).flatMap((field) => [now, field]);
+    await broker.multi().zadd(PARKED, scored).zadd('unacked_index', scored).exec();
+  }
   const startMs = await slowestStartDuring(reach('the checks', () => broker.zcount(PARKED, now + 60, '+inf'), size));
   return [percent(worker.cpuMicroseconds() - before, 3_600_000), `${startMs} ms`];
 }

@@ -19,6 +19,8 @@ const SWEEP_CHECK_SECONDS = 5;
  * Redis publishes results, while other backends are polled.
  */
 const MAX_WATCHED_IDS = { published: 50_000, polled: 5000 };
+/** Each costs the peer a check, which delays its other tasks. The rest is left to the sweep. */
+const MAX_HANDED_OVER = 1000;
 /** A wake-up is delayed for each call that is still open, which bounds the replays of a fan-out. */
 const DELAY_MS = { perCall: 10, max: 10_000 };
 
@@ -98,9 +100,10 @@ export class CallWatcher {
     channel.wakeAt(0);
   }
 
-  /** Wakes what this worker watches, so that a peer takes the watches over. */
+  /** Wakes the latest messages that this worker watches, so that a peer takes their watches over. */
   async close(): Promise<void> {
-    const watches = [...this.#watches];
+    const watches = [...this.#watches].slice(-MAX_HANDED_OVER);
+    for (const field of this.#watches.keys()) this.forget(field);
     for (const queue of new Set(watches.map(([, watch]) => watch.queue)))
       await this.wake(
         queue,

@@ -31,8 +31,11 @@ export type WaitGatePorts = Pick<
   'backend' | 'background' | 'broker' | 'channel' | 'config' | 'logger' | 'park' | 'signal' | 'taskEvents'
 >;
 
-/** A message that awaits a call or a value is checked this often even if nothing wakes it. That also renews its keys. */
-const MAX_PARKED_MS = 3_600_000;
+/**
+ * A message that awaits a call or a value is checked after this time even if nothing wakes it, which also renews its keys.
+ * The spread keeps jobs that were suspended together from being checked together.
+ */
+const PARKED_MS = { min: 3_600_000, spread: 3_600_000 };
 const RECHECK_MS = 2000;
 
 export class WaitGate {
@@ -158,5 +161,6 @@ export class WaitGate {
 
 function dueTimeOf({ calls, values, untilMs, loss }: Waits): number {
   const isOnlyAsleep = calls.length + values.length === 0 && untilMs !== null;
-  return Math.min(untilMs ?? Infinity, loss?.atMs ?? Infinity, isOnlyAsleep ? Infinity : Date.now() + MAX_PARKED_MS);
+  const checkAtMs = isOnlyAsleep ? Infinity : Date.now() + PARKED_MS.min + Math.floor(Math.random() * PARKED_MS.spread);
+  return Math.min(untilMs ?? Infinity, loss?.atMs ?? Infinity, checkAtMs);
 }

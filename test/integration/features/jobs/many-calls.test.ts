@@ -50,3 +50,11 @@ test('a new call is watched in place of the oldest', () => {
   watcher.watch({ queue: 'celery', field: 'huge' }, unknown(6000, 'huge'), Infinity);
   expect([...watched]).toEqual(['middle 0', 'new 0']);
 });
+
+test('a stopping worker hands only its latest watches to a peer', async () => {
+  const watcher = new CallWatcher({ backend: { redis: null, watch: () => () => undefined } } as never);
+  const wake = jest.spyOn(watcher, 'wake').mockResolvedValue();
+  for (const field of unknown(1500)) watcher.watch({ queue: 'celery', field }, [field], Infinity);
+  await watcher.close();
+  expect(wake.mock.calls).toEqual([['celery', unknown(1500).slice(500)]]);
+});
