@@ -2,6 +2,7 @@
 import { dumps, loads } from '../../../protocol/serializers/json.ts';
 import { endOfTurn } from '../../../util/async/turns.ts';
 import {
+  ARRIVAL_PREFIX,
   IDLE_FIELD,
   LOOP_PREFIX,
   MAX_SHOWN_STEPS,
@@ -73,6 +74,12 @@ export class Journal {
   async readValue(name: string): Promise<string | undefined> {
     const field = VALUE_PREFIX + name;
     return this.#values.get(name) ?? (await this.#ports.progress.readSome([field]))[field];
+  }
+
+  /** Returns true if a value came after this time, while a step was waiting for it. */
+  async hasComeAfter(name: string, timeMs: number): Promise<boolean> {
+    const field = ARRIVAL_PREFIX + name;
+    return Number((await this.#ports.progress.readSome([field]))[field]) > timeMs;
   }
 
   /** Forgets what was read, after the stored journal was deleted. */

@@ -218,7 +218,9 @@ export class StepRunner {
     for (;;) {
       const isOver = Date.now() >= (untilMs ?? Infinity);
       const text = await journal.readValue(name);
-      if (text !== undefined) return decodeResult(text);
+      // No worker may have been free at the deadline. A late value is left for the next wait of this name.
+      if (text !== undefined && !(isOver && (await journal.hasComeAfter(name, untilMs ?? 0))))
+        return decodeResult(text);
       if (isOver) throw new TimeoutError(`step "${name}" has timed out while it waited for a value`);
       await this.#waits.wait(activity, { name, kind: 'value', untilMs, watch });
     }

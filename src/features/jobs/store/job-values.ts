@@ -12,7 +12,7 @@ import { defineScript } from '../../../redis/scripting/script.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
 import { factsOf } from './facts.ts';
 import { parseWaiting, wakeJob } from './job-waiting.ts';
-import { NOTE_PREFIXES, VALUE_COUNT, VALUE_PREFIX } from './journal-fields.ts';
+import { ARRIVAL_PREFIX, NOTE_PREFIXES, VALUE_COUNT, VALUE_PREFIX, type OpenWaitNote } from './journal-fields.ts';
 import type { JobKeys } from './keys.ts';
 import { FINAL_STATUSES, statusOf } from './status.ts';
 import type { JobStore, StoredJob } from './store.ts';
@@ -48,11 +48,20 @@ const SEND_VALUE = defineScript({
   file: 'features/jobs/store/lua/job-send-value.lua',
   call: (keys: JobKeys, id: string, name: string, text: string) => ({
     keys: [keys.record(id), keys.meta(id), keys.checkpoint(id), keys.results(id)],
-    args: [VALUE_PREFIX + name, text, VALUE_COUNT, MAX_VALUES, NOTE_PREFIXES.wait + name, keys.settings.metaSeconds],
+    args: [
+      VALUE_PREFIX + name,
+      text,
+      VALUE_COUNT,
+      MAX_VALUES,
+      NOTE_PREFIXES.wait + name,
+      keys.settings.metaSeconds,
+      ARRIVAL_PREFIX + name,
+    ],
   }),
   reply: reply.record({
     result: reply.text as reply.Reader<ValueResult>,
-    isAwaited: reply.flag,
+    wait: reply.optional(reply.text),
+    arrival: reply.optional(reply.text),
     waiting: reply.optional(reply.text),
   }),
 });
@@ -79,9 +88,10 @@ export async function sendValue(ports: ValuePorts, givenId: string, name: string
     if (FINAL_STATUSES.has(status) || record?.hasEnded === true)
       throw refusal(`it is ${record?.endedAs ?? status}`, status);
     await wakeJob(messages, record?.waiting, SAFETY_WAKE_SECONDS);
-    const { result, isAwaited, waiting } = await SEND_VALUE.run(store.redis, store.keys, id, name, text);
+    const { result, wait, arrival, waiting } = await SEND_VALUE.run(store.redis, store.keys, id, name, text);
     if (result === 'changed') continue;
-    if (isAwaited) await wakeJob(messages, parseWaiting(waiting));
+    const isAwaited = wait !== null && Number(arrival) <= ((loads(wait) as OpenWaitNote).untilMs ?? Infinity);
+    if (wait !== null) await wakeJob(messages, parseWaiting(waiting));
     if (result === 'taken') throw refusal('it already has another value with that name', status);
     if (result === 'full') throw refusal(`it already has ${MAX_VALUES} values`, status);
     return { jobId: id, isAwaited, isRepeated: result === 'repeated' };

@@ -9,6 +9,7 @@
  *   celeriac:result:<name>       the result of a finished step. Empty for `undefined`
  *   celeriac:<note>:<name>       what a later run must know of a step besides its result: see StepNotes
  *   celeriac:value:<name>        a value that was sent to the job, as JSON (job-values.ts)
+ *   celeriac:arrival:<name>      when that value came, in Unix milliseconds, if a step was waiting for it
  *   celeriac:values              the number of those values
  *   celeriac:idle                the milliseconds for which a run must be idle before it is suspended, if not the default
  *   celeriac:loop:<path>         the progress of a list or cursor
@@ -27,6 +28,7 @@ export const STEP_COUNT = 'celeriac:steps';
 export const STEP_PREFIX = 'celeriac:step:';
 export const RESULT_PREFIX = 'celeriac:result:';
 export const VALUE_PREFIX = 'celeriac:value:';
+export const ARRIVAL_PREFIX = 'celeriac:arrival:';
 export const VALUE_COUNT = 'celeriac:values';
 export const IDLE_FIELD = 'celeriac:idle';
 export const LOOP_PREFIX = 'celeriac:loop:';

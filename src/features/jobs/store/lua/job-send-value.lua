@@ -2,22 +2,26 @@
 --
 -- KEYS   1 record, 2 meta, 3 checkpoint, 4 item results
 -- ARGV   1 the value's field, 2 the value, 3 the field that counts the values, 4 their maximum number, 5 the field that
---        exists while a step waits for the value, 6 minimum TTL in seconds
--- Reply  { a ValueResult (../job-values.ts), 1 if a step waits for the value, the waiting record or nil }
+--        exists while a step waits for the value, 6 minimum TTL in seconds, 7 the field for the time of its arrival
+-- Reply  { a ValueResult (../job-values.ts), the note of the step that waits for the value or nil, that arrival or nil,
+--        the waiting record or nil }
+--- @include "redis/lua/clock.lua"
 --- @include "backend/redis/lua/progress-of-call.lua"
 --- @include "features/jobs/store/lua/is-cancelled.lua"
 
 local record, checkpoint, journal = KEYS[1], KEYS[3], KEYS[4]
 local resumed_as, ended, held_at, waiting = unpack(redis.call('HMGET', record, 'resumed_as', 'ended', 'held_at', 'waiting'))
-if resumed_as or ended or is_cancelled(KEYS[2]) then return { 'changed', 0, false } end
+if resumed_as or ended or is_cancelled(KEYS[2]) then return { 'changed', false, false, false } end
 
+local wait = redis.call('HGET', journal, ARGV[5])
 local stored, result = redis.call('HGET', journal, ARGV[1]), 'stored'
 if stored then result = stored == ARGV[2] and 'repeated' or 'taken'
 elseif tonumber(redis.call('HGET', journal, ARGV[3]) or 0) >= tonumber(ARGV[4]) then result = 'full'
 else
   redis.call('HSET', journal, ARGV[1], ARGV[2])
+  if wait then redis.call('HSET', journal, ARGV[7], string.format('%d%03d', now_seconds, math.floor(now_micros / 1000))) end
   redis.call('HINCRBY', journal, ARGV[3], 1)
   -- The keys of a paused job have no TTL.
   if not held_at then keep_progress(checkpoint, journal, math.max(ARGV[6], redis.call('TTL', record))) end
 end
-return { result, redis.call('HEXISTS', journal, ARGV[5]), waiting }
+return { result, wait, redis.call('HGET', journal, ARGV[7]), waiting }
