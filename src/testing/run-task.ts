@@ -45,8 +45,8 @@ export interface RunTaskOptions<Args extends readonly unknown[] = readonly unkno
   readonly checkpoint?: unknown;
   /**
    * Results by step name, as if an earlier run had finished these steps. This also supplies the results of `task.call` and
-   * the values of `task.waitFor`. An Error makes its step throw once. Sleeps are skipped, and any other wait ends the run
-   * with a snooze.
+   * the values of `task.waitFor`. An Error makes its step throw once. A list that begins with an Error gives the outcomes of
+   * the step's starts, in order. Sleeps are skipped, and any other wait ends the run with a snooze.
    */
   readonly steps?: Readonly<Record<string, unknown>>;
   /** Controls `task.signal`. Abort it with an error to test how the task handles being stopped. */
@@ -170,16 +170,28 @@ export async function runTask<Args extends readonly unknown[], Result>(
   };
 }
 
-/** Stores the outcome of a step as an earlier run would have. Which kind of step has the name is not known yet. */
-async function supplyStep(journal: Journal, task: TaskContext, name: string, value: unknown): Promise<void> {
+/** Stores the outcomes of a step as an earlier run would have. Which kind of step has the name is not known yet. */
+async function supplyStep(journal: Journal, task: TaskContext, name: string, given: unknown): Promise<void> {
   const { retries } = task.request;
-  if (!types.isNativeError(value)) {
-    const step = { name, state: 'completed', attempts: 1, duration: 0, error: null } as const;
-    await journal.saveStep(step, encodeResult(name, value));
-    return;
+  const outcomes: readonly unknown[] = Array.isArray(given) && types.isNativeError(given[0]) ? given : [given];
+  const errors = outcomes.filter((outcome) => types.isNativeError(outcome));
+  const results = outcomes.slice(errors.length);
+  if (results.length > 1 || types.isNativeError(results[0]))
+    throw new TypeError(`runTask: the list for step "${name}" must have errors, followed by at most one result`);
+  if (errors.length > 0) {
+    await journal.saveNote(
+      'calls',
+      name,
+      errors.map((error) => failedCall(error, retries)),
+    );
+    await journal.saveNote(
+      'failures',
+      name,
+      errors.map((error) => ({ retries, error: storeError(task.name, error) })),
+    );
   }
-  await journal.saveNote('calls', name, [failedCall(value, retries)]);
-  await journal.saveNote('failures', name, [{ retries, error: storeError(task.name, value) }]);
+  const step = { name, state: 'completed', attempts: 1, duration: 0, error: null } as const;
+  if (results.length > 0) await journal.saveStep(step, encodeResult(name, results[0]));
 }
 
 const OPTIONS = ['args', 'kwargs', 'request', 'checkpoint', 'steps', 'controller', 'serializer'];

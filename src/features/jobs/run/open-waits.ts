@@ -12,6 +12,7 @@ import { Activity } from './activity.ts';
 
 /** How long all activities must have been waits. It lets short plain code between two steps reach the second. */
 const IDLE_MS = 100;
+const MAX_NAMED_WAITS = 3;
 
 export interface Wait {
   readonly name: string;
@@ -113,7 +114,8 @@ export class OpenWaits {
     const countdownSeconds = Math.max(1, etaOf(waits) - Date.now()) / 1000;
     const { retries } = this.#ports.task.request;
     const plan = { retries, countdownSeconds, eta: null, args: null, kwargs: null, options: {}, snooze: {}, waits };
-    return new Retry(plan, 'when a wait has ended (snoozed)');
+    const names = waits.steps.slice(0, MAX_NAMED_WAITS).map(({ name }) => JSON.stringify(name));
+    return new Retry(plan, `when a wait has ended (snoozed): ${names.join(', ')}`);
   }
 
   /** Call this before a step or loop starts or finishes. If the run was cut off, returns a promise that never settles. */

@@ -98,6 +98,34 @@ describe('a suspended job', () => {
     expect(await resultOf(id)).toEqual([true, 2]);
   });
 
+  test.each([
+    ['before', [true, 'approved']],
+    ['after', [false, 'timed out, then approved']],
+  ])('that runs after its deadline knows that a value came %s it', async (when, expected) => {
+    const job = app.task('job', JOB, (task) =>
+      task.waitFor('ok', { timeout: 3600 }).catch(async () => `timed out, then ${String(await task.waitFor('ok'))}`),
+    );
+    const [hasStarted, release] = [deferred(), deferred()];
+    const blocker = app.task('blocker', () => Promise.all([hasStarted.resolve(), release.promise]));
+    await work(1);
+    const { id } = await job.delay();
+    await parked();
+    await blocker.delay();
+    await hasStarted.promise;
+    const endWaitAt = (untilMs: number) =>
+      app.broker.command(
+        'HSET',
+        `celeriac:job-results:${id}`,
+        'celeriac:wait:ok',
+        JSON.stringify({ kind: 'value', sinceMs: 0, untilMs }),
+      );
+    if (when === 'after') await endWaitAt(Date.now() - 1000);
+    const { isAwaited } = await manager.sendToJob(id, 'ok', 'approved');
+    if (when === 'before') await endWaitAt(Date.now());
+    release.resolve();
+    expect([isAwaited, await resultOf(id)]).toEqual(expected);
+  });
+
   test('releases its permit, but keeps its unique key and its place in the order', async () => {
     const started: string[] = [];
     const define = (name: string, options: object) =>
@@ -343,6 +371,21 @@ describe('without a worker', () => {
     });
     const steps = { load: 1, approval: true, late: new TimeoutError('too late') };
     expect((await runTask(job, { steps })).result).toEqual([1, true, 'TimeoutError: too late']);
+  });
+
+  test.each(['waitFor', 'call'])('runTask takes the outcomes of a repeated %s from a list', async (kind) => {
+    const job = app.task('job', JOB, async (task) => {
+      const wait = () => (kind === 'call' ? task.call('answer', app.signature('ask')) : task.waitFor('answer'));
+      return wait()
+        .catch(wait)
+        .catch(() => 'timed out');
+    });
+    const [late, outcomeOf] = [new TimeoutError('late'), (answer: unknown) => runTask(job, { steps: { answer } })];
+    expect((await outcomeOf([late, late])).result).toBe('timed out');
+    expect((await outcomeOf([late, [1, 2]])).result).toEqual([1, 2]);
+    expect((await outcomeOf([1, 2])).result).toEqual([1, 2]);
+    expect(String((await outcomeOf(late)).error)).toContain('when a wait has ended (snoozed): "answer"');
+    await expect(outcomeOf([late, 1, late])).rejects.toThrow('followed by at most one result');
   });
 
   test('a task class keeps its own methods call, sleep and waitFor', async () => {
