@@ -8,6 +8,7 @@ import { appParts } from '../client/app.ts';
 import type { JobMeta } from '../features/jobs/store/meta.ts';
 import { continuedJobs, ownerOf } from '../features/jobs/store/resume-links.ts';
 import { parseTimestamp, type JobStore } from '../features/jobs/store/store.ts';
+import { setTimeout } from '../util/async/timers.ts';
 import { sendAgain } from './sending.ts';
 
 /** If a job is still unsent this long after its creation, the process that created it is assumed to have crashed. */
@@ -22,6 +23,8 @@ export class JobSender {
   readonly #store: JobStore;
   /** Sends in progress in this process, by job id. */
   readonly #sending = new Map<string, Promise<void>>();
+  /** The young jobs whose send has failed in this process. No other process is sending them. */
+  readonly #failed = new Set<string>();
 
   constructor(app: Celeriac, store: JobStore) {
     this.#app = app;
@@ -47,12 +50,20 @@ export class JobSender {
       if (Date.now() - createdMs < SENDING_MS / 2) this.#app[appParts].broker().marks.forget(mark);
     });
     this.#sending.set(id, sending);
-    await sending.finally(() => this.#sending.delete(id));
+    try {
+      await sending;
+    } catch (error) {
+      this.#failed.add(id);
+      setTimeout(() => this.#failed.delete(id), SENDING_MS).unref();
+      throw error;
+    } finally {
+      this.#sending.delete(id);
+    }
   }
 
   /**
-   * Sends a job's message if the process that created the job crashed before sending it. Does nothing if the job was
-   * already sent or is younger than `SENDING_MS`.
+   * Sends a job's message if the process that created the job failed or crashed before sending it. Does nothing if the
+   * job was already sent, or if another process may still be sending it.
    */
   async ensureSent(id: string): Promise<void> {
     const store = this.#store;
@@ -60,7 +71,7 @@ export class JobSender {
     const stored = await store.readOne(id);
     const { record, meta } = stored;
     const createdMs = parseTimestamp(meta?.created_at);
-    const isLate = createdMs !== null && Date.now() - createdMs > SENDING_MS;
+    const isLate = this.#failed.has(id) || (createdMs !== null && Date.now() - createdMs > SENDING_MS);
     if (!isLate || record === null || record.isSent || record.startedAt !== null || record.shelvedAt !== null) return;
     if (meta?.status !== 'pending' && meta?.status !== 'scheduled') return;
     const message = await store.message(id);
