@@ -62,6 +62,11 @@ export class Journal {
     return this.#values;
   }
 
+  /** True if an exchange has found a sign of a pause or cancel. */
+  get mayBePaused(): boolean {
+    return this.#pauseSigns.isSeen;
+  }
+
   get idleMs(): number {
     return this.#idleMs;
   }

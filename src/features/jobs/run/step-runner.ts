@@ -1,5 +1,5 @@
 /** Runs one start of a step: replays what an earlier run has stored for it, or else does its work and records that. */
-import { IllegalStateError, TimeoutError } from '../../../errors.ts';
+import { IllegalStateError, TaskRevokedError, TimeoutError } from '../../../errors.ts';
 import { isInterruption } from '../../../protocol/origin.ts';
 import { warnIfEmptied, warnOnce } from '../../../protocol/values/emptied.ts';
 import type { TaskContext } from '../../../tasks/context/context.ts';
@@ -157,6 +157,8 @@ export class StepRunner {
       } else if (work.kind === 'step') writes.push(journal.saveStep(last));
       // The step's own error matters more than a failure to record it.
       await Promise.allSettled(writes);
+      // A cancel revokes the job's calls too, and the news of that can overtake the job's own revoke.
+      if (work.kind === 'call' && error instanceof TaskRevokedError && journal.mayBePaused) await pausePoint();
       throw error;
     }
   }

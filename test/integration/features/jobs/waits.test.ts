@@ -1,5 +1,5 @@
 /** Jobs that wait for a time, a value or a child, together with the other features. */
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac, circuitBreaker, TaskHandler, TimeoutError, type JobManager } from '../../../../src/index.ts';
@@ -306,6 +306,28 @@ describe('a child', () => {
     await work();
     const { id } = await parent.delay();
     await parked();
+    await manager.cancelJob(id);
+    await until('the end', async () => (await app.broker.command('HEXISTS', `celeriac:job:${id}`, 'ended')) === 1);
+    expect((await manager.getJob(id)).status).toBe('cancelled');
+  });
+
+  test('does not let its running parent go on if the revoke of the cancelled parent is lost', async () => {
+    const [child, release] = [approval(), deferred()];
+    const parent = app.task('parent', JOB, (task) =>
+      Promise.all([
+        task.call('child', child.s()).catch(() => release.resolve()),
+        task.step('busy', () => release.promise),
+      ]),
+    );
+    await work();
+    const { id } = await parent.delay();
+    await parked();
+    const { revoke } = app.control;
+    jest
+      .spyOn(app.control, 'revoke')
+      .mockImplementation((ids, options) =>
+        ids === id ? Promise.resolve([]) : revoke.call(app.control, ids, options),
+      );
     await manager.cancelJob(id);
     await until('the end', async () => (await app.broker.command('HEXISTS', `celeriac:job:${id}`, 'ended')) === 1);
     expect((await manager.getJob(id)).status).toBe('cancelled');
