@@ -40,13 +40,15 @@ export type ProgressAction =
       readonly unlessFlagged?: boolean;
       /** Nothing is written if one of these fields exists. */
       readonly unlessSet?: readonly string[];
+      /** A field to set to a number. If it has a higher one, nothing is written, and the reply has that field. A store in memory has no late writes, and ignores this. */
+      readonly version?: readonly [field: string, number: number] | undefined;
     }
   | { readonly kind: 'extend'; readonly seconds: number }
   | { readonly kind: 'clear' }
   /** Leaves the progress to the next call that writes under this id. */
   | { readonly kind: 'disown' };
 
-/** Only `read` fills in the checkpoint, and only `read` and `pick` the fields. */
+/** Only `read` fills in the checkpoint, and only `read`, `pick` and an outdated write the fields. */
 export interface StoredProgress {
   readonly checkpoint: string | null;
   readonly fields: Readonly<Record<string, string>>;

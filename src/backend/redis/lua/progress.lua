@@ -4,12 +4,13 @@
 -- ARGV   1 the call ('' for the one in front), 2 '1' if it moves to the front, 3 the action, and then for
 --          read     4 '1' to read the fields too
 --          pick     4... the fields to read
---          write    4 minimum TTL, 5 checkpoint, 6 has 'k' to keep an existing one, and 'u' unless a flag exists,
---                   7 number of fields that prevent the write, 8 number of fields to delete,
+--          write    4 minimum TTL, 5 checkpoint, 6 has 'k' to keep an existing one, 'u' unless a flag exists,
+--                   'v' if the first field to set is a version, 7 number of fields that prevent the write, 8 number of fields to delete,
 --                   9... those fields, and then the fields and values to set
 --          extend   4 minimum TTL
 --          clear, disown   nothing
--- Reply  1 if a flag exists, otherwise 0. For read and pick { that, checkpoint or nil, { field, value, ... } }
+-- Reply  1 if a flag exists, otherwise 0. For read, pick and an outdated version
+--        { that, checkpoint or nil, { field, value, ... } }
 --- @include "redis/lua/chunks.lua"
 --- @include "backend/redis/lua/progress-of-call.lua"
 
@@ -86,6 +87,10 @@ if action == 'write' then
   local first_set = first_dropped + tonumber(ARGV[8])
   for i = 9, first_dropped - 1 do
     if redis.call('HEXISTS', hash, prefix .. ARGV[i]) == 1 then return flagged end
+  end
+  local version = ARGV[6]:find('v') and redis.call('HGET', hash, prefix .. ARGV[first_set])
+  if version and (tonumber(version) or 0) > tonumber(ARGV[first_set + 1]) then
+    return { flagged, false, { ARGV[first_set], version } }
   end
   local dropped, set = {}, {}
   if prefix ~= FRONT then redis.call(keeps and 'HSETNX' or 'HSET', hash, prefix, ARGV[5])

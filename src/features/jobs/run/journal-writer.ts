@@ -1,8 +1,11 @@
-/** Writes the changes that a run makes to its journal within one tick in one call, and so atomically. */
+/**
+ * Writes the changes that a run makes to its journal within one tick in one call, and so atomically. Redis refuses a write
+ * once a later run has written, because a write that was stuck in the network would replace results that are in use.
+ */
 import { endOfTick } from '../../../util/async/turns.ts';
 import { writeCheckpoint } from '../store/checkpoint-format.ts';
 import type { Progress, WriteOptions } from '../store/call-progress.ts';
-import { STEP_PREFIX } from '../store/journal-fields.ts';
+import { RUN_FIELD, STEP_PREFIX } from '../store/journal-fields.ts';
 import type { PauseSigns } from './pause-signs.ts';
 
 export interface JournalPorts {
@@ -39,6 +42,7 @@ export class JournalWriter {
   #chunk: Chunk | undefined;
   #announced: Changes | undefined;
   #emptyCheckpoint: string | undefined;
+  #runNumber = Date.now();
 
   constructor(ports: JournalPorts, pauseSigns: PauseSigns) {
     this.#ports = ports;
@@ -84,14 +88,15 @@ export class JournalWriter {
     const written = this.#ports.guard(async () => {
       await tick;
       const askedAt = performance.now();
-      const { isFlagged } = await this.#send(changes, { onPause: unlessPaused ? 'prevent' : 'report' });
+      const isFlagged = await this.#send(changes, { onPause: unlessPaused ? 'prevent' : 'report' });
       this.#pauseSigns.note(isFlagged, askedAt);
       return !isFlagged;
     });
     return { changes, unlessPaused, tick, written, characters: 0 };
   }
 
-  #send(changes: Changes, condition: Pick<WriteOptions, 'onPause' | 'unlessSet'>): ReturnType<Progress['write']> {
+  /** Returns true if it has found a sign of a pause. */
+  async #send(changes: Changes, condition: Pick<WriteOptions, 'onPause' | 'unlessSet'>): Promise<boolean> {
     const { progress, taskName } = this.#ports;
     const [fields, drop] = [{} as Record<string, string>, [] as string[]];
     for (const [field, text] of changes) {
@@ -101,7 +106,14 @@ export class JournalWriter {
     changes.clear();
     // Python's job managers resume only a job that has a checkpoint, so store an empty one if there is none.
     const checkpoint = (this.#emptyCheckpoint ??= writeCheckpoint(taskName, null));
-    return progress.write(checkpoint, { keepsCheckpoint: true, fields, drop, ...condition });
+    for (;;) {
+      const version = [RUN_FIELD, this.#runNumber] as const;
+      const stored = await progress.write(checkpoint, { keepsCheckpoint: true, fields, drop, version, ...condition });
+      const higher = stored.fields[RUN_FIELD];
+      if (higher === undefined) return stored.isFlagged;
+      // The other run may only have had a faster clock. If this one has lost its message, the worker's fence stops it now.
+      this.#runNumber = Math.max(this.#runNumber, Number(higher) + 1);
+    }
   }
 }
 

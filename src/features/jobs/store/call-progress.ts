@@ -19,7 +19,9 @@ export interface ProgressPorts {
 
 type Write = Extract<ProgressAction, { kind: 'write' }>;
 
-export interface WriteOptions extends Partial<Pick<Write, 'keepsCheckpoint' | 'fields' | 'drop' | 'unlessSet'>> {
+export interface WriteOptions extends Partial<
+  Pick<Write, 'keepsCheckpoint' | 'fields' | 'drop' | 'unlessSet' | 'version'>
+> {
   /** What a sign of a pause does. By default, the write does not look for one. */
   readonly onPause?: 'report' | 'prevent';
 }
@@ -52,12 +54,12 @@ export class Progress {
 
   write(
     checkpoint: string,
-    { keepsCheckpoint = false, fields = {}, drop = [], unlessSet = [], onPause }: WriteOptions = {},
+    { keepsCheckpoint = false, fields = {}, drop = [], unlessSet = [], version, onPause }: WriteOptions = {},
   ): Promise<StoredProgress> {
     const seconds = this.#ports.keys.settings.checkpointSeconds;
     const unlessFlagged = onPause === 'prevent';
     return this.#apply(
-      { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds, unlessSet, unlessFlagged },
+      { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds, unlessSet, unlessFlagged, version },
       onPause && this.#pauseFlags,
     );
   }

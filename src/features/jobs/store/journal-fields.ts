@@ -4,6 +4,7 @@
  * that hash together with the checkpoint.
  *
  *   celeriac:steps               the number of steps. Present in every journal
+ *   celeriac:run                 a number that grows with each run that writes, and keeps the late writes of earlier runs out
  *   celeriac:step:<n>            a StepRecord as JSON, for the latest 1,000 steps. Numbered, so that the manager can read
  *                                them without the results
  *   celeriac:result:<name>       the result of a finished step. Empty for `undefined`
@@ -25,6 +26,7 @@ import type { RedisPort } from '../../../redis/base/port.ts';
 import type { JobKeys } from './keys.ts';
 
 export const STEP_COUNT = 'celeriac:steps';
+export const RUN_FIELD = 'celeriac:run';
 export const STEP_PREFIX = 'celeriac:step:';
 export const RESULT_PREFIX = 'celeriac:result:';
 export const VALUE_PREFIX = 'celeriac:value:';
@@ -69,7 +71,7 @@ export interface JobStep {
    * in a crash.
    */
   readonly state: (typeof STEP_STATES)[number];
-  /** How often the step has started, including in the jobs that this job resumes. */
+  /** How often the step has started, including in the jobs that this job resumes. Going on after a wait is no start. */
   readonly attempts: number;
   /** Seconds that the last attempt took, including its waits, or null if its end was not recorded. */
   readonly duration: number | null;

@@ -117,6 +117,62 @@ test('a run whose worker was cut off saves nothing over the run that has taken o
   expect(did).toEqual(['a first', 'a 1', 'b 1', 'b 2', 'b 3']);
 });
 
+test('a result that was stuck in the network does not replace that of the run that has taken over', async () => {
+  const charge = (who: string) => async (task: TaskContext, gate: () => Promise<void>) => {
+    const payment = await task.step('charge', () => gate().then(() => who));
+    await task.step('ship', () => payment);
+    await task.waitFor('end');
+    return payment;
+  };
+  const { url, proxy, client, result, openGate } = await startJob(charge('a'));
+  const stuck = deferred<readonly string[]>();
+  const isResult = (command: readonly string[]): boolean => command.includes('celeriac:result:charge');
+  const holding = proxy.hold('command', (command) => isResult(command) && (stuck.resolve(command), true));
+  openGate();
+  await holding;
+  proxy.refuse(true);
+
+  const other = appOn(url);
+  other.task('job', { bind: true, job: true }, (task) => charge('b')(task, () => Promise.resolve()));
+  await testWorker(other, { nodename: 'other@h' }).start();
+  const manager = autoClose(new JobManager(client));
+  await until('the other run', async () => (await manager.getJob(result.id)).waiting != null);
+  await testPort(url).command(...((await stuck.promise) as [string, ...string[]]));
+  expect((await manager.getJob(result.id)).steps?.map(({ name }) => name)).toEqual(['charge', 'ship', 'end']);
+  await manager.sendToJob(result.id, 'end', true);
+  expect(await result.get({ timeout: 60 })).toBe('b');
+});
+
+test('a run stores its steps although an earlier run had a faster clock', async () => {
+  const { url, result, openGate } = await startJob(async (task, gate) => {
+    await gate();
+    await task.step('first', () => 1);
+    await task.waitFor('end');
+  });
+  const [redis, journal] = [testPort(url), `celeriac:job-results:${result.id}`];
+  await redis.command('HSET', journal, 'celeriac:run', Date.now() + 3_600_000);
+  openGate();
+  await until('the result', async () => (await redis.command('HGET', journal, 'celeriac:result:first')) === '1');
+});
+
+test('a resume that is repeated at once sends the job whose first send has failed', async () => {
+  const { url, result, openGate } = await startJob(async (task, gate) => {
+    await task.step('first', gate);
+    return task.step('second', () => 2);
+  });
+  const proxy = await Proxy.start(url);
+  const app = autoClose(new Celeriac('manager', { brokerUrl: proxy.url, resultBackend: url, taskPublishRetry: false }));
+  const manager = autoClose(new JobManager(app));
+  await manager.pauseJob(result.id);
+  openGate();
+  await until('the pause', async () => (await app.asyncResult(result.id).state()) === 'PAUSED');
+  proxy.fail((command) => command.some((word) => word.includes('"body_encoding"')));
+  await expect(manager.resumeJob(result.id)).rejects.toThrow('refused by the test');
+  proxy.fail(null);
+  await manager.resumeJob(result.id);
+  expect(await app.asyncResult(result.id).get({ timeout: 60 })).toBe(2);
+});
+
 test('a run goes on if Redis has lost its message together with all other data', async () => {
   const { url, result, logged, openGate } = await startJob(stepsAndItems([], 'a'));
   await testPort(url).command('FLUSHDB');
