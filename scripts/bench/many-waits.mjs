@@ -132,7 +132,7 @@ async function endWaits(kind, size, endMs) {
 async function measure(kind, size) {
   await server.flush();
   const empty = await usedMemory();
-  const endMs = Date.now() + IDLE_MS + 15_000 + (size * 1000) / MIN_PACE;
+  const endMs = Date.now() + IDLE_MS + 30_000 + (size * 1000) / MIN_PACE;
   await forEachJob(size, (taskId) => app.sendTask(kind, { taskId, args: kind === 'sleep' ? [endMs] : [] }));
   await startWorker();
   await reach('the jobs to wait', parked, size);

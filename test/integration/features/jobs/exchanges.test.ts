@@ -163,10 +163,11 @@ test("a late record of a step's start does not replace that of its end", async (
     'the last step',
     async () => (await redis.command('HEXISTS', keys.results(ID), 'celeriac:result:c')) === 1,
   );
-  const before = await redis.command('HGETALL', keys.results(ID));
+  const journal = () => client.backend().then(({ values }) => values.getFields(keys.results(ID)));
+  const before = await journal();
   await redis.command(...(late as [string, ...string[]]));
   expect(await stepRecord(1)).toMatchObject({ name: 'b', state: 'completed', attempts: 1 });
-  expect(await redis.command('HGETALL', keys.results(ID))).toEqual(before);
+  expect(await journal()).toEqual(before);
   release.resolve();
   await reaches('completed');
 });
