@@ -4,9 +4,9 @@
 -- ARGV   1 the call ('' for the one in front), 2 '1' if it moves to the front, 3 the action, and then for
 --          read     4 '1' to read the fields too
 --          pick     4... the fields to read
---          write    4 minimum TTL, 5 checkpoint, 6 has 'k' to keep an existing one, 'u' unless a flag exists,
---                   'v' if the first field to set is a version, 7 number of fields that prevent the write, 8 number of fields to delete,
---                   9... those fields, and then the fields and values to set
+--          write    4 minimum TTL, 5 checkpoint, 6 switches: 'k' keeps an existing checkpoint, 'u' writes unless a flag exists,
+--                   'v' takes the first field to set as a version. 7 number of fields that prevent the write,
+--                   8 number of fields to delete, 9... those fields, and then the fields and values to set
 --          extend   4 minimum TTL
 --          clear, disown   nothing
 -- Reply  1 if a flag exists, otherwise 0. For read, pick and an outdated version

@@ -191,5 +191,5 @@ function startRuleOf(task: TaskContext): Required<JournalPorts>['startsWhen'] {
   const { sharesEventLoop } = partsOf(task).runtime;
   if (sharesEventLoop === undefined) return 'stored';
   // A message that is delivered again may have crashed a worker, and its steps should show where.
-  return sharesEventLoop && task.request.deliveryInfo.redelivered !== true ? 'queued' : 'sent';
+  return sharesEventLoop && !task.request.deliveryInfo.redelivered ? 'queued' : 'sent';
 }

@@ -9,6 +9,7 @@ import { JOB_STATUSES } from '../../../../src/features/jobs/store/status.ts';
 import { JobStore } from '../../../../src/features/jobs/store/store.ts';
 import { END, REGISTER, SET_META, SNAPSHOT, START } from '../../../../src/features/jobs/store/transition-scripts.ts';
 import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
+import { markRedelivered } from '../../../../src/protocol/redelivery.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
@@ -174,9 +175,7 @@ test("a late record of a step's start does not replace that of its end", async (
 
 test("a job that is delivered again records each step's start before it calls the function", async () => {
   await send();
-  const message = JSON.parse(String(await redis.command('RPOP', 'celery')));
-  message.properties.delivery_info.redelivered = message.headers.redelivered = true;
-  await redis.command('LPUSH', 'celery', JSON.stringify(message));
+  await redis.command('LPUSH', 'celery', markRedelivered(String(await redis.command('RPOP', 'celery'))));
   await start((task) => task.step('a', () => 1));
   await reaches('completed');
   expect(sent.filter((name) => name === 'progress')).toEqual(progressCalls(3));

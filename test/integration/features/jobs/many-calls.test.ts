@@ -43,7 +43,10 @@ test('the sweep decodes no state of an open call', async () => {
 
 test('a new call is watched in place of the oldest', () => {
   const watched = new Set<string>();
-  const watch = ([first = '']: readonly string[]) => watched.add(first) && (() => watched.delete(first));
+  const watch = ([first = '']: readonly string[]) => {
+    watched.add(first);
+    return () => watched.delete(first);
+  };
   const watcher = new CallWatcher({ backend: { redis: null, watch } } as never);
   for (const field of ['old', 'middle', 'new'])
     watcher.watch({ queue: 'celery', field }, unknown(2000, field), Infinity);

@@ -106,7 +106,10 @@ describe('a suspended job', () => {
       task.waitFor('ok', { timeout: 3600 }).catch(async () => `timed out, then ${String(await task.waitFor('ok'))}`),
     );
     const [hasStarted, release] = [deferred(), deferred()];
-    const blocker = app.task('blocker', () => Promise.all([hasStarted.resolve(), release.promise]));
+    const blocker = app.task('blocker', () => {
+      hasStarted.resolve();
+      return release.promise;
+    });
     await work(1);
     const { id } = await job.delay();
     await parked();
@@ -322,12 +325,10 @@ describe('a child', () => {
     await work();
     const { id } = await parent.delay();
     await parked();
-    const { revoke } = app.control;
+    const revoke = app.control.revoke.bind(app.control);
     jest
       .spyOn(app.control, 'revoke')
-      .mockImplementation((ids, options) =>
-        ids === id ? Promise.resolve([]) : revoke.call(app.control, ids, options),
-      );
+      .mockImplementation((ids, options) => (ids === id ? Promise.resolve([]) : revoke(ids, options)));
     await manager.cancelJob(id);
     await until('the end', async () => (await app.broker.command('HEXISTS', `celeriac:job:${id}`, 'ended')) === 1);
     expect((await manager.getJob(id)).status).toBe('cancelled');
