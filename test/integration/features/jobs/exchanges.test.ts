@@ -97,7 +97,7 @@ const announces = (name: string) => (command: readonly string[]) =>
   calls(PROGRESS)(command) && command.some((word) => word.startsWith(`{"name":"${name}","state":"running"`));
 
 test.each([
-  ['one call if its function returns at once', () => 1, 1],
+  ['one call if its function returns at once', (): unknown => 1, 1],
   ['two calls if its function waits', () => nextTurn(), 2],
 ])('after one read of the journal, a step takes %s', async (_what, work, count) => {
   await start(async (task) => {
@@ -143,7 +143,7 @@ test('a step shows as running while its function waits, and its result is stored
   await until('the record', async () => (await stepRecord(1)) !== null);
   expect(await stepRecord(1)).toMatchObject({ name: 'b', state: 'running', attempts: 1 });
   const storing = proxy.hold('reply', calls(PROGRESS));
-  release.resolve();
+  release.resolve(undefined);
   const held = await storing;
   expect([seen, await redis.command('HGET', keys.results(ID), 'celeriac:result:b')]).toEqual([[], '2']);
   held.pass();
@@ -169,7 +169,7 @@ test("a late record of a step's start does not replace that of its end", async (
   await redis.command(...(late as [string, ...string[]]));
   expect(await stepRecord(1)).toMatchObject({ name: 'b', state: 'completed', attempts: 1 });
   expect(await journal()).toEqual(before);
-  release.resolve();
+  release.resolve(undefined);
   await reaches('completed');
 });
 

@@ -107,7 +107,7 @@ describe('a suspended job', () => {
     );
     const [hasStarted, release] = [deferred(), deferred()];
     const blocker = app.task('blocker', () => {
-      hasStarted.resolve();
+      hasStarted.resolve(undefined);
       return release.promise;
     });
     await work(1);
@@ -125,7 +125,7 @@ describe('a suspended job', () => {
     if (when === 'after') await endWaitAt(Date.now() - 1000);
     const { isAwaited } = await manager.sendToJob(id, 'ok', 'approved');
     if (when === 'before') await endWaitAt(Date.now());
-    release.resolve();
+    release.resolve(undefined);
     expect([isAwaited, await resultOf(id)]).toEqual(expected);
   });
 
@@ -318,7 +318,7 @@ describe('a child', () => {
     const [child, release] = [approval(), deferred()];
     const parent = app.task('parent', JOB, (task) =>
       Promise.all([
-        task.call('child', child.s()).catch(() => release.resolve()),
+        task.call('child', child.s()).catch(() => release.resolve(undefined)),
         task.step('busy', () => release.promise),
       ]),
     );
