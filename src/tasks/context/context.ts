@@ -98,6 +98,7 @@ export let partsOf: (context: CoreContext) => {
   readonly task: TaskIdentity;
   readonly runtime: TaskRuntime;
   readonly raw: string | undefined;
+  readonly run: unknown;
 };
 
 /** The members of `TaskContext` that need no feature. */
@@ -123,7 +124,7 @@ export class CoreContext<App = unknown> extends TaskAttributes {
   #checkSoftLimit: (() => void) | undefined;
 
   static {
-    partsOf = (context) => ({ task: context.#task, runtime: context.#runtime, raw: context.#raw });
+    partsOf = (context) => ({ task: context.#task, runtime: context.#runtime, raw: context.#raw, run: context.#run });
     defineAttributes(this.prototype, (context) => context.#task.options);
   }
 

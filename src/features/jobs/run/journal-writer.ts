@@ -16,6 +16,8 @@ export interface JournalPorts {
    * `queued` is sent when the function first waits, and so suits only a function that does not block. @defaultValue `stored`
    */
   readonly startsWhen?: 'stored' | 'sent' | 'queued';
+  /** Set if the journal is known to be empty. */
+  readonly blankStart?: PauseSigns | undefined;
   readonly guard: <T>(write: () => Promise<T>) => Promise<T | undefined>;
 }
 

@@ -26,7 +26,7 @@ const NOTES = Object.keys(NOTE_PREFIXES) as Note[];
 
 export class Journal {
   readonly #ports: JournalPorts;
-  readonly #pauseSigns = new PauseSigns();
+  readonly #pauseSigns: PauseSigns;
   readonly #writer: JournalWriter;
   readonly #records = new Map<string, { readonly index: number; readonly step: StepRecord }>();
   /** The names in `#records`, by index. */
@@ -45,6 +45,7 @@ export class Journal {
 
   constructor(ports: JournalPorts) {
     this.#ports = ports;
+    this.#pauseSigns = ports.blankStart ?? new PauseSigns();
     this.#writer = new JournalWriter(ports, this.#pauseSigns);
   }
 
@@ -237,6 +238,7 @@ export class Journal {
   }
 
   async #read(): Promise<void> {
+    if (this.#ports.blankStart !== undefined) return;
     const askedAt = performance.now();
     const { fields, isFlagged } = await this.#ports.progress.read();
     this.#pauseSigns.note(isFlagged, askedAt);

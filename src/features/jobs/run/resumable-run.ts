@@ -10,6 +10,7 @@ import type { RunHooks } from '../../../tasks/trace.ts';
 import { callOf, hashOf, inheritedCall, readCall, type Call, type CallConfig } from '../store/call.ts';
 import { STANDARD_KEYS, type JobKeys } from '../store/keys.ts';
 import { Progress } from '../store/call-progress.ts';
+import { blankStartOf } from './blank-starts.ts';
 import { Checkpoint } from './checkpoint.ts';
 import { isListCheckpoint } from './done-items.ts';
 import type { LoopPorts, LoopStore } from './item-loop.ts';
@@ -49,7 +50,8 @@ export class ResumableRun implements RunHooks {
     // A direct call has no next run, and no worker that would delete its steps.
     const memory = request.calledDirectly ? new MemoryKeyValue() : undefined;
     const steps = memory === undefined ? progress : new Progress({ id: request.id, keys, values: () => memory, call });
-    const journal = new Journal({ taskName: name, guard, startsWhen: startRuleOf(task), progress: steps });
+    const [startsWhen, blankStart] = [startRuleOf(task), blankStartOf(partsOf(task).run)];
+    const journal = new Journal({ taskName: name, guard, startsWhen, blankStart, progress: steps });
     const given = (): unknown => checkpointFromKwargs(request.kwargs);
     const checkpoint = new Checkpoint(request.id, name, values, { keys, given, guard, journal, progress });
     this.#firstList = {

@@ -107,7 +107,7 @@ export const START = defineScript({
   call: (keys: JobKeys, change: MetaChange, runner: Runner, { refusal, startedAt, message }: Start) => {
     const args = argumentsOf(change, keys.settings.metaSeconds);
     args.push(refusal, startedAt, runner.instance, runner.worker, runner.acksLate ? '1' : '0', ...(message ?? []));
-    return { keys: keysOf(keys, change.id), args };
+    return { keys: [...keysOf(keys, change.id), keys.results(change.id)], args };
   },
   binary: true,
   reply: verdictOrSnapshot,

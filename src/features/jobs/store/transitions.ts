@@ -27,6 +27,8 @@ export interface JobStart {
   readonly result: StartResult;
   readonly known: KnownJob;
   readonly problems: StoredJob['problems'];
+  /** True if the job has started, and has no journal. */
+  readonly isBlank?: boolean;
 }
 
 export interface Arrival {
@@ -127,7 +129,9 @@ export class JobTransitions {
       });
       if (typeof reply !== 'string') return reply;
       const started = { meta: change.text, legacyMeta: current.legacyMeta, startedAt, hasMessage: true };
-      return { value: { result: reply as StartResult, known: reply === 'started' ? started : current, problems } };
+      const isBlank = reply === 'blank';
+      const result = isBlank ? 'started' : (reply as StartResult);
+      return { value: { result, known: result === 'started' ? started : current, problems, isBlank } };
     });
   }
 

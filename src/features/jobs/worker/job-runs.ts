@@ -19,6 +19,7 @@ import { CALL_HEADER } from '../../../protocol/origin.ts';
 import { REVOKED } from '../../../protocol/states.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 import { predecessors, handedOn } from '../../continuation/worker/continuation.ts';
+import { noteBlankStart } from '../run/blank-starts.ts';
 import { completeWithOutcome } from './job-already-done.ts';
 import { closeIfFailed, closeStartedJob, type JobClosingPorts, type StartedJob } from './job-closing.ts';
 import type { WaitingRecord } from '../store/job-waiting.ts';
@@ -287,7 +288,9 @@ export class JobRuns {
     // Tracked before the reply, so that `rejoined` finds the job.
     const [continues, call] = [predecessors.get(request) ?? [], this.#ports.callOf(request)];
     this.#running.set(delivery, { id, continues, startedAt: null, acksLate, call, known });
+    const askedAt = performance.now();
     const start = await this.#recordStart(request, known);
+    if (start.isBlank === true) noteBlankStart(request, start.known.legacyMeta !== null, askedAt);
     if (start.result !== 'started') this.#running.delete(delivery);
     else if (this.#running.has(delivery)) {
       this.#running.set(delivery, {

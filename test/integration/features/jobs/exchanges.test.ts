@@ -99,14 +99,14 @@ const announces = (name: string) => (command: readonly string[]) =>
 test.each([
   ['one call if its function returns at once', (): unknown => 1, 1],
   ['two calls if its function waits', () => nextTurn(), 2],
-])('after one read of the journal, a step takes %s', async (_what, work, count) => {
+])("in a job's first run, a step takes %s", async (_what, work, count) => {
   await start(async (task) => {
     for (const name of ['a', 'b', 'c']) await task.step(name, work);
   });
   await send();
   await reaches('completed');
   await until('the ack', async () => (await redis.command('EXISTS', 'unacked')) === 0);
-  expect(sent).toEqual(['job-register', 'job-start', ...progressCalls(1 + 3 * count), 'job-set-fields', 'job-end']);
+  expect(sent).toEqual(['job-register', 'job-start', ...progressCalls(3 * count), 'job-set-fields', 'job-end']);
   expect(await redis.command('EXISTS', keys.checkpoint(ID), keys.results(ID))).toBe(0);
 });
 
@@ -129,8 +129,16 @@ test.each([
   });
   await testWorker(app).start();
   const rounds = (await (await send()).get()) as number[];
-  // The median, because the first step also reads the journal.
+  // The median, because the worker's periodic checks lengthen a few.
   expect(rounds.toSorted((a, b) => a - b)[4]).toBe(count);
+});
+
+test('a first run reads its journal if a value has come before it', async () => {
+  await send();
+  await redis.command('HSET', keys.results(ID), 'celeriac:value:early', '1');
+  await start((task) => task.step('a', () => 1));
+  await reaches('completed');
+  expect(sent.filter((name) => name === 'progress')).toEqual(progressCalls(2));
 });
 
 test('a step shows as running while its function waits, and its result is stored before the handler gets it', async () => {
@@ -178,7 +186,7 @@ test("a job that is delivered again records each step's start before it calls th
   await redis.command('LPUSH', 'celery', markRedelivered(String(await redis.command('RPOP', 'celery'))));
   await start((task) => task.step('a', () => 1));
   await reaches('completed');
-  expect(sent.filter((name) => name === 'progress')).toEqual(progressCalls(3));
+  expect(sent.filter((name) => name === 'progress')).toEqual(progressCalls(2));
 });
 
 test('a step stays a part of its item if the record of its start is lost', async () => {

@@ -1,10 +1,10 @@
 -- Records that a worker is starting a job, unless the job is paused, canceled or already resumed under another id.
 --
--- KEYS   as in transition.lua
+-- KEYS   1 to 5 as in transition.lua, 6 item results
 -- ARGV   1 to 11 as in transition.lua, 12 'paused' or 'cancelled' if the known metas say so, 13 the time of the
 --        job's first start, 14 instance, 15 worker, 16 '1' or '0' for a late or early ack, 17 the message's field and
 --        18 value, unless the caller knows that it is stored
--- Reply  a StartResult (../transitions.ts), or the snapshot
+-- Reply  a StartResult (../transitions.ts), 'blank' for a job that has started and has no journal, or the snapshot
 --- @include "features/jobs/store/lua/transition.lua"
 
 if not is_known then return snapshot() end
@@ -30,4 +30,4 @@ redis.call('HDEL', RECORD, 'waits_since', 'succeeding', 'ended', 'ended_as', 'en
   'restart_sent', 'waiting')
 redis.call('EXPIRE', RECORD, SECONDS)
 write_status()
-return 'started'
+return redis.call('EXISTS', KEYS[6]) == 0 and 'blank' or 'started'

@@ -1,0 +1,19 @@
+/**
+ * Spares a job's first run the read of its journal. The worker has just recorded the job's start, which has found neither
+ * a journal nor a pause. That reaches only a run in the same thread, so a run in a child reads.
+ */
+import { PauseSigns } from './pause-signs.ts';
+
+const blankStarts = new WeakMap<object, PauseSigns>();
+
+/** @param run - the pool's handle for the run */
+export function noteBlankStart(run: object, isFlagged: boolean, askedAt: number): void {
+  const signs = new PauseSigns();
+  signs.note(isFlagged, askedAt);
+  blankStarts.set(run, signs);
+}
+
+/** Returns what the start has seen of a pause, or undefined if the run may have a journal. */
+export function blankStartOf(run: unknown): PauseSigns | undefined {
+  return typeof run === 'object' && run !== null ? blankStarts.get(run) : undefined;
+}
