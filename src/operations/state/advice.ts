@@ -104,3 +104,14 @@ function chordAdvice({ size, ended, missing: [part] }: Of<'chord'>): string {
 export function whyAdvice(taskId: string): string {
   return `Look at that task: celeriac why ${taskId}`;
 }
+
+/** Returns the advice for a job that was lost, or has failed without a stored result. */
+export function continueJobAdvice(
+  id: string,
+  job: { readonly isLost: boolean; readonly hasSavedWork: boolean },
+): string {
+  const action = job.hasSavedWork
+    ? `Resume the job, which keeps its finished work: celeriac jobs resume ${id}`
+    : `Restart the job: celeriac jobs restart ${id}`;
+  return job.isLost ? action : `See the error: celeriac tasks show ${id}. ${action}`;
+}

@@ -1,6 +1,7 @@
 /** Replaces the advice to rerun a task if it is a job, for which a rerun is refused. */
 import { FAILURE, PENDING } from '../../protocol/states.ts';
 import type { OperationsPorts } from '../base/ports.ts';
+import { continueJobAdvice } from '../state/advice.ts';
 import { savedWork } from '../state/saved-work.ts';
 import { storedState } from '../state/stored-state.ts';
 import type { Facts } from '../state/task-location.ts';
@@ -11,9 +12,5 @@ export async function jobAdvice(ports: OperationsPorts, facts: Facts): Promise<s
   const isLost = place === 'unknown' && taskState === 'LOST';
   const hasNoResult = place === 'ended' && taskState === FAILURE && state === PENDING;
   if (!(isLost || hasNoResult) || resumedAs !== null || !(await storedState(ports, taskId)).isJob) return null;
-  const action =
-    (await savedWork(ports, taskId)) === null
-      ? `Restart the job: celeriac jobs restart ${taskId}`
-      : `Resume the job, which keeps its finished work: celeriac jobs resume ${taskId}`;
-  return isLost ? action : `See the error: celeriac tasks show ${taskId}. ${action}`;
+  return continueJobAdvice(taskId, { isLost, hasSavedWork: (await savedWork(ports, taskId)) !== null });
 }
