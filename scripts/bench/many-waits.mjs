@@ -3,7 +3,7 @@
  * suspends the jobs and idles. It is then killed, all waits end, and a new worker drains the jobs.
  *
  * Usage, after a build: node scripts/bench/many-waits.mjs [sleep,value,child] [1000,10000,100000]
- * All of it takes about 40 minutes, and 1 GB.
+ * All of it takes about an hour, and 1 GB.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
