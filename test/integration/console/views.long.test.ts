@@ -429,18 +429,21 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     });
   });
 
+  /** The worker that was told to shut down closes `app` at any moment. */
+  const newClient = () => autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+
   /** Sends a chord without events, so that only its message names a part. */
   async function sendChord(size: number, queue: string): Promise<void> {
-    const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+    const client = newClient();
     const part = () => client.signature('echo').set({ queue });
     await chord(Array.from({ length: size }, part), client.signature('sum')).applyAsync();
   }
 
-  const firstIn = async (queue: string) => (await app.control.listWaiting({ queue })).tasks[0]?.id;
+  const firstIn = async (queue: string) => (await newClient().control.listWaiting({ queue })).tasks[0]?.id;
 
   test("a chord's graph has one box for the parts that cannot be identified, with an arrow to the body", async () => {
     await sendChord(3, 'parts');
-    await app.broker.command('LTRIM', 'parts', 0, 0);
+    await newClient().broker.command('LTRIM', 'parts', 0, 0);
     await operator.open(`tasks/${await firstIn('parts')}`);
     await operator.sees('2 more parts', page.locator('.canvas'));
     expect([await page.locator('.canvas rect').count(), await page.locator('.canvas polyline').count()]).toEqual([
