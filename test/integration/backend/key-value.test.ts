@@ -35,7 +35,7 @@ describe.each<[string, () => KeyValue]>([
       const own = model.get(call);
       if (kind === 'read') {
         const read = await applyToProgress(values, address, { kind, withFields: true });
-        expect(read).toEqual(own ?? { checkpoint: null, fields: {} });
+        expect(read).toEqual({ ...(own ?? { checkpoint: null, fields: {} }), isFlagged: false });
       } else if (kind === 'clear') {
         await applyToProgress(values, address, { kind });
         model.delete(call);
@@ -60,11 +60,11 @@ describe.each<[string, () => KeyValue]>([
     const of = (call: string) => ({ key: 'point', hash: 'items', call, takesFront: true });
     const read = (call: string) => applyToProgress(values, of(call), { kind: 'read', withFields: true });
     await values.setWithFields('point', 'old', 'items', { x: '1' }, 600);
-    const old = { checkpoint: 'old', fields: { x: '1' } };
+    const old = { checkpoint: 'old', fields: { x: '1' }, isFlagged: false };
     expect([await read('a'), await read('b')]).toEqual([old, old]);
     const write = { checkpoint: '', keepsCheckpoint: true, fields: {}, drop: [], seconds: 600 };
     await applyToProgress(values, of('a'), { kind: 'write', ...write });
-    expect([await read('b'), await read('a')]).toEqual([{ checkpoint: null, fields: {} }, old]);
+    expect([await read('b'), await read('a')]).toEqual([{ checkpoint: null, fields: {}, isFlagged: false }, old]);
   });
 });
 
