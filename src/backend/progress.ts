@@ -21,6 +21,13 @@ export interface ProgressAddress {
   readonly takesFront?: boolean;
   /** The reply to a read or write tells whether one of these keys exists. */
   readonly flags?: readonly string[];
+  /** A write does nothing if one of these fields exists. */
+  readonly unlessSet?: readonly string[] | undefined;
+  /**
+   * A field that a write sets to a number. If it has a higher one, nothing is written, and the reply has that field. A store
+   * in memory has no late writes, and ignores this.
+   */
+  readonly version?: readonly [field: string, number: number] | undefined;
 }
 
 export type ProgressAction =
@@ -36,12 +43,8 @@ export type ProgressAction =
       readonly drop: readonly string[];
       /** The minimum TTL. A longer one stays. */
       readonly seconds: number;
-      /** If true, nothing is written if one of the flags exists. */
-      readonly unlessFlagged?: boolean;
-      /** Nothing is written if one of these fields exists. */
-      readonly unlessSet?: readonly string[];
-      /** A field to set to a number. If it has a higher one, nothing is written, and the reply has that field. A store in memory has no late writes, and ignores this. */
-      readonly version?: readonly [field: string, number: number] | undefined;
+      /** Nothing is written if one of these keys exists. They take the place of the flags. */
+      readonly unless?: readonly string[];
     }
   | { readonly kind: 'extend'; readonly seconds: number }
   | { readonly kind: 'clear' }
@@ -52,7 +55,9 @@ export type ProgressAction =
 export interface StoredProgress {
   readonly checkpoint: string | null;
   readonly fields: Readonly<Record<string, string>>;
-  readonly isFlagged: boolean;
+  readonly isFlagged?: boolean;
+  /** True if `unless` has prevented a write. */
+  readonly isPrevented?: boolean;
 }
 
 export interface ProgressValues {

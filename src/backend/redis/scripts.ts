@@ -81,9 +81,9 @@ export const PROGRESS = defineScript({
   file: 'backend/redis/lua/progress.lua',
   // After a longer outage, another worker may have taken over the task, and saved newer progress.
   maxDelayMs: 3000,
-  call: (keys: readonly string[], { call, takesFront }: ProgressAddress, action: ProgressAction) => ({
+  call: (keys: readonly string[], address: ProgressAddress, action: ProgressAction) => ({
     keys,
-    args: [call, takesFront === true ? '1' : '', action.kind, ...progressArguments(action)],
+    args: [address.call, address.takesFront === true ? '1' : '', action.kind, ...progressArguments(address, action)],
   }),
   reply: (given): StoredProgress => {
     if (!Array.isArray(given)) return { isFlagged: reply.flag(given), checkpoint: null, fields: {} };
@@ -93,12 +93,12 @@ export const PROGRESS = defineScript({
   },
 });
 
-function progressArguments(action: ProgressAction): RedisArgument[] {
+function progressArguments({ unlessSet = [], version }: ProgressAddress, action: ProgressAction): RedisArgument[] {
   if (action.kind === 'read') return [action.withFields ? '1' : ''];
   if (action.kind === 'pick') return [...action.names];
   if (action.kind !== 'write') return action.kind === 'extend' ? [action.seconds] : [];
-  const { seconds, checkpoint, keepsCheckpoint, unlessFlagged, unlessSet = [], version, drop, fields } = action;
-  const switches = `${keepsCheckpoint ? 'k' : ''}${unlessFlagged === true ? 'u' : ''}${version ? 'v' : ''}`;
+  const { seconds, checkpoint, keepsCheckpoint, unless, drop, fields } = action;
+  const switches = `${keepsCheckpoint ? 'k' : ''}${unless ? 'u' : ''}${version ? 'v' : ''}`;
   const args = [seconds, checkpoint, switches, unlessSet.length, drop.length, ...unlessSet, ...drop];
   if (version !== undefined) args.push(...version);
   for (const [name, text] of Object.entries(fields)) args.push(name, text);

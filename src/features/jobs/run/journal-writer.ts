@@ -112,7 +112,7 @@ export class JournalWriter {
       const version = [RUN_FIELD, this.#runNumber] as const;
       const stored = await progress.write(checkpoint, { keepsCheckpoint: true, fields, drop, version, ...condition });
       const higher = stored.fields[RUN_FIELD];
-      if (higher === undefined) return stored.isFlagged;
+      if (higher === undefined) return stored.isFlagged === true;
       // The other run may only have had a faster clock. If this one has lost its message, the worker's fence stops it now.
       this.#runNumber = Math.max(this.#runNumber, Number(higher) + 1);
     }

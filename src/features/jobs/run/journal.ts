@@ -240,7 +240,7 @@ export class Journal {
   async #read(): Promise<void> {
     if (this.#ports.blankStart !== undefined) return;
     const askedAt = performance.now();
-    const { fields, isFlagged } = await this.#ports.progress.read();
+    const { fields, isFlagged = false } = await this.#ports.progress.read();
     this.#pauseSigns.note(isFlagged, askedAt);
     for (const [field, text] of Object.entries(fields)) this.#readField(field, text);
     const ends = [

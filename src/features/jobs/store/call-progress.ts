@@ -2,6 +2,7 @@
 import {
   applyToProgress,
   type ProgressAction,
+  type ProgressAddress,
   type ProgressValues,
   type StoredProgress,
 } from '../../../backend/progress.ts';
@@ -19,9 +20,10 @@ export interface ProgressPorts {
 
 type Write = Extract<ProgressAction, { kind: 'write' }>;
 
-export interface WriteOptions extends Partial<
-  Pick<Write, 'keepsCheckpoint' | 'fields' | 'drop' | 'unlessSet' | 'version'>
-> {
+type Conditions = Pick<ProgressAddress, 'flags' | 'unlessSet' | 'version'>;
+
+export interface WriteOptions
+  extends Partial<Pick<Write, 'keepsCheckpoint' | 'fields' | 'drop'>>, Omit<Conditions, 'flags'> {
   /** What a sign of a pause does. By default, the write does not look for one. */
   readonly onPause?: 'report' | 'prevent';
 }
@@ -44,7 +46,7 @@ export class Progress {
 
   /** Reads all fields, and looks for a sign of a pause. */
   read(): Promise<StoredProgress> {
-    return this.#apply({ kind: 'read', withFields: true }, this.#pauseFlags);
+    return this.#apply({ kind: 'read', withFields: true }, { flags: this.#pauseFlags });
   }
 
   /** Returns those of the named fields that exist. */
@@ -57,11 +59,9 @@ export class Progress {
     { keepsCheckpoint = false, fields = {}, drop = [], unlessSet = [], version, onPause }: WriteOptions = {},
   ): Promise<StoredProgress> {
     const seconds = this.#ports.keys.settings.checkpointSeconds;
-    const unlessFlagged = onPause === 'prevent';
-    return this.#apply(
-      { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds, unlessSet, unlessFlagged, version },
-      onPause && this.#pauseFlags,
-    );
+    const action = { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds } as const;
+    const flags = onPause === undefined ? [] : this.#pauseFlags;
+    return this.#apply(onPause === 'prevent' ? { ...action, unless: flags } : action, { flags, unlessSet, version });
   }
 
   /** Keeps the progress for its usual lifetime after the given time, in Unix milliseconds. */
@@ -86,11 +86,11 @@ export class Progress {
     return [keys.pause(id), keys.legacyMeta(id)];
   }
 
-  async #apply(action: ProgressAction, flags: readonly string[] = []): Promise<StoredProgress> {
+  async #apply(action: ProgressAction, conditions: Conditions = {}): Promise<StoredProgress> {
     const { id, keys, values, call, isRun = false } = this.#ports;
     const takesFront = isRun && !this.#isUsed && action.kind !== 'clear';
     this.#isUsed = true;
-    const address = { key: keys.checkpoint(id), hash: keys.results(id), call: await call(), takesFront, flags };
+    const address = { key: keys.checkpoint(id), hash: keys.results(id), call: await call(), takesFront, ...conditions };
     return applyToProgress(await values(), address, action);
   }
 }
