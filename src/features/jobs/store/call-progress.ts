@@ -24,7 +24,7 @@ type Conditions = Pick<ProgressAddress, 'flags' | 'unlessSet' | 'version'>;
 
 export interface WriteOptions
   extends Partial<Pick<Write, 'keepsCheckpoint' | 'fields' | 'drop'>>, Omit<Conditions, 'flags'> {
-  /** What a sign of a pause does. By default, the write does not look for one. */
+  /** The effect of a pause request on the write. By default, the write does not check for one. */
   readonly onPause?: 'report' | 'prevent';
 }
 
@@ -44,7 +44,7 @@ export class Progress {
     return (await this.#apply({ kind: 'read', withFields: false })).checkpoint;
   }
 
-  /** Reads all fields, and looks for a sign of a pause. */
+  /** Reads all fields, and checks for a pause request. */
   read(): Promise<StoredProgress> {
     return this.#apply({ kind: 'read', withFields: true }, { flags: this.#pauseFlags });
   }
