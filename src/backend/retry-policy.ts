@@ -23,6 +23,9 @@ const CELERY_PAUSES: BackoffPolicy = { startMs: 0, stepMs: 1000, maxMs: 1000, ji
 const DAY_MS = 86_400_000;
 const MAX_FINITE_RETRIES = 100_000;
 
+/** A connection is also down while it opens, so even a policy without delays must allow time for that. */
+const MIN_OUTAGE_MS = 1000;
+
 export interface RetryPolicy {
   /** Maximum number of attempts after the first one. */
   readonly maxRetries: number;
@@ -78,5 +81,5 @@ function policy(maxRetries: number, pauseMs: (retry: number) => number): RetryPo
   if (maxRetries > MAX_FINITE_RETRIES) return { maxRetries, pauseMs, maxOutageMs: Infinity };
   let maxOutageMs = 0;
   for (let retry = 1; retry <= maxRetries && maxOutageMs < DAY_MS; retry += 1) maxOutageMs += pauseMs(retry);
-  return { maxRetries, pauseMs, maxOutageMs: maxOutageMs >= DAY_MS ? Infinity : maxOutageMs };
+  return { maxRetries, pauseMs, maxOutageMs: maxOutageMs >= DAY_MS ? Infinity : Math.max(maxOutageMs, MIN_OUTAGE_MS) };
 }

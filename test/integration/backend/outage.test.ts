@@ -20,6 +20,13 @@ const key = (id: string): string => `celery-task-meta-${id}`;
 const record = (taskId: string, state: string, result: unknown = null): ResultRecord => ({ taskId, state, result });
 const levels = (log: readonly { level: string }[]): string[] => log.map(({ level }) => level);
 
+test.each([0, 1])('with max_retries %i, the first read waits for its connection to open', async (retries) => {
+  const settings = { resultBackendTransportOptions: { retry_policy: { max_retries: retries } } };
+  await redis.command('CLIENT', 'PAUSE', '50');
+  const { backend } = testBackend(url, { retryForever: false, settings });
+  await expect(backend.fetch('a')).resolves.toMatchObject({ status: 'PENDING' });
+});
+
 describe('when the server dies', () => {
   test('results are buffered and written in order after the restart, and the outage and recovery are logged once', async () => {
     const { backend, log } = testBackend(url);
@@ -53,7 +60,7 @@ describe('when the server dies', () => {
     await backend.store(record('before', 'SUCCESS', 0));
     await server.kill();
     await until(async () => (await Promise.allSettled([backend.fetch('before')]))[0].status === 'rejected', 'a loss');
-    await expect(backend.store(record('a', 'SUCCESS', 1))).rejects.toThrow(/no connection for 0 s/);
+    await expect(backend.store(record('a', 'SUCCESS', 1))).rejects.toThrow(/no connection for 1 s/);
     await expect(backend.fetch('a')).rejects.toMatchObject({ code: 'CELERIAC_BACKEND' });
     await expect(backend.forget('a')).rejects.toMatchObject({ code: 'CELERIAC_BACKEND' });
   });

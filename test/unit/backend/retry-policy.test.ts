@@ -27,14 +27,14 @@ describe("the result backend's retry policy", () => {
     expect(retryPolicy(configWith({ resultBackendAlwaysRetry: true })).maxRetries).toBe(Infinity);
   });
 
-  test('the longest tolerated outage is the sum of all retry delays', () => {
+  test('the longest tolerated outage is the sum of all retry delays, and at least a second', () => {
     expect(retryPolicy(configWith()).maxOutageMs).toBe(19_000);
-    expect(retryPolicy(withTransportRetries(1)).maxOutageMs).toBe(0);
+    expect(retryPolicy(withTransportRetries(1)).maxOutageMs).toBe(1000);
     expect(retryPolicy(configWith(), true).maxOutageMs).toBe(Infinity);
     expect(
-      retryPolicy(configWith({ resultBackendAlwaysRetry: true, resultBackendMaxRetries: 2 }), false, () => 1)
+      retryPolicy(configWith({ resultBackendAlwaysRetry: true, resultBackendMaxRetries: 6 }), false, () => 1)
         .maxOutageMs,
-    ).toBe(60);
+    ).toBe(1260);
     expect(
       retryPolicy(
         configWith({
