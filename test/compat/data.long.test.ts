@@ -24,3 +24,7 @@ test('steps, cursors, scoped caches and crontabs with a time zone of format 5 ar
 test('waiting steps, items ahead of a cursor and priorities in wait lists of format 6 are read without loss', async () => {
   expect(await runCheck('data/calls.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });
+
+test('suspended jobs, their values and the errors of steps of format 7 are read without loss', async () => {
+  expect(await runCheck('data/waits.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
+});

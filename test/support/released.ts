@@ -20,7 +20,7 @@ const root = join(import.meta.dirname, '..', '..');
 const run = promisify(execFile);
 
 /** The commits that count as released, the oldest first. */
-export const RELEASES = ['b8a4c1d', '04f51eb', 'a1af68a', 'cd553b5', 'a89ae09', 'ffc54dd'] as const;
+export const RELEASES = ['b8a4c1d', '04f51eb', 'a1af68a', 'cd553b5', 'a89ae09', 'ffc54dd', 'b2a4dc2'] as const;
 
 /** Returns why a commit is unavailable (as in a shallow clone or a tarball), or undefined if it is available. */
 export async function whyNotReleased(commit: string): Promise<string | undefined> {
