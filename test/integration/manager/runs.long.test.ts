@@ -65,6 +65,11 @@ app.task('jobs.seesPause', { bind: true, job: true }, async (task, name) => {
     }
   }
 });
+app.task('jobs.gated', { job: true }, async (name) => {
+  await note('done:' + name, 'run');
+  const { redis } = await app.backend();
+  while ((await redis.command('EXISTS', 'open:' + name)) === 0) await new Promise((resolve) => setTimeout(resolve, 20));
+});
 app.task('jobs.add', (x, y) => x + y);
 app.task('jobs.sum', async (numbers, name) => {
   await note('summed:' + name, 'run');
@@ -240,7 +245,7 @@ test('a manager whose resume is overtaken by another manager returns the same ne
   // Pause the job before it is sent, so that the worker holds it back without starting it.
   const id = randomUUID();
   await port.command('SET', `job:pause:${id}`, '1');
-  await app.sendTask('jobs.steps', { taskId: id, args: ['looked', 3], headers: { metadata: {} } });
+  await app.sendTask('jobs.gated', { taskId: id, args: ['overtaken'], headers: { metadata: {} } });
   await untilStatus(id, 'paused');
   await until('it to be held', async () => (await port.command('HEXISTS', `celeriac:job:${id}`, 'held_at')) === 1);
   // Recreate the state between the two writes of a worker that holds the job.
@@ -254,8 +259,10 @@ test('a manager whose resume is overtaken by another manager returns the same ne
   const newId = await manager.resumeJob(id);
   look.pass();
   expect(await second).toBe(newId);
+  // The new job must not end earlier, because a completed job cannot be resumed.
+  await port.command('SET', 'open:overtaken', '1');
   await untilStatus(newId, 'completed');
-  expect(await length('done:looked')).toBe(3);
+  expect(await length('done:overtaken')).toBe(1);
 });
 
 test('a job that is resumed while it is still pausing continues under the same id', async () => {
