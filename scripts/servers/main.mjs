@@ -41,6 +41,7 @@ const PARTS = [
     'worker/full-redis',
     'worker/parking',
     'integration/features/admission',
+    'integration/features/jobs',
     'manager/cross-user-resume',
     'manager/backend-errors',
     'manager/runs',
