@@ -54,17 +54,19 @@ const memberLeases = async (): Promise<number[]> =>
     .filter((_, i) => i % 2 === 1)
     .map(Number);
 
-/** Writes data until Redis reports OOM, at which point it has evicted every key that it may. */
-async function fill(): Promise<void> {
+/** Writes data until Redis reports OOM and has evicted `key`. Redis 8.8 can report OOM while such a key is left. */
+async function fillUntilEvicted(key: string): Promise<void> {
   const used = Number(infoFields(await infoText(admin)).get('used_memory'));
   await admin.command('CONFIG', 'SET', 'maxmemory', used + 5_000_000);
-  for (let i = 0; ; i += 1) {
-    const [reply] = await admin.pipeline([['SET', `ballast:${i}`, BALLAST]]);
-    if (reply instanceof Error) {
+  let written = 0;
+  await until(`${key} is evicted`, async () => {
+    for (; ; written += 1) {
+      const [reply] = await admin.pipeline([['SET', `ballast:${written}`, BALLAST]]);
+      if (!(reply instanceof Error)) continue;
       expect(reply.message).toContain('OOM');
-      return;
+      return (await admin.command('EXISTS', key)) === 0;
     }
-  }
+  });
 }
 
 describe.each(['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'])('a full Redis with %s', (policy) => {
@@ -98,8 +100,7 @@ describe.each(['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'
     const waiting = await debounce('first');
     await client.control.revoke('nothing', { reply: true, limit: 2, timeout: 60 });
 
-    await fill();
-    expect(await admin.command('EXISTS', 'celery-task-meta-first')).toBe(0);
+    await fillUntilEvicted('celery-task-meta-first');
     const latest = Math.max(...(await memberLeases()));
     await until(
       'both leases are renewed',
