@@ -172,6 +172,9 @@ test('an early-ack job that is lost with its worker fails its chord and the rest
   const first = signature('jobs.hangEarly', { args: ['first'] }, app);
   const tail = await chain(first, signature('jobs.add', { args: [1] }, app)).applyAsync();
   await until('both to run', async () => (await length('hung:header')) + (await length('hung:first')) === 2);
+  // The other header task is acknowledged early too, so the chord would never end if the kill lost its result.
+  const parts = `celery-taskset-meta-${String(body.parent?.id)}.j`;
+  await until('the other header task to be counted', async () => (await port.command('EXISTS', parts)) === 1);
   await killWorker();
   const ends = [body, tail].map((result) => result.get({ timeout: 60, propagate: false }));
   const [ofChord, ofChain] = (await Promise.all(ends)).map(String);
