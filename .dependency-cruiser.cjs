@@ -46,6 +46,7 @@ const rooms = {
   ],
   features: ['continuation', 'jobs', 'admission', 'history', 'batches'],
   'features/jobs': ['store', 'run', 'worker'],
+  'features/jobs/run': ['tree', 'lists', 'journal', 'outcomes', 'waits', 'steps'],
   'worker/pool': ['base', 'loop', 'wire', 'child', 'parent'],
   operations: ['base', 'state', 'workflow', 'health', 'why', 'waiting', 'queues', 'rerun', 'history'],
   cli: ['base', 'process', 'worker', 'events', 'doctor', 'adopt', 'commands'],

@@ -103,7 +103,7 @@ export type { SentTask } from './tasks/context/context.ts';
 export type { ErrorKind } from './tasks/outcome/failure.ts';
 export type { DefineBatch } from './features/batches/typing.ts';
 export type { RetryMessageOptions, RetryPlan } from './tasks/outcome/predicates.ts';
-export type { CollectOptions } from './features/jobs/run/item-results.ts';
+export type { CollectOptions } from './features/jobs/run/lists/item-results.ts';
 export type {
   CollectedResult,
   CollectingOptions,
@@ -111,7 +111,7 @@ export type {
   StatefulEach,
   StatefulOptions,
   StatefulResult,
-} from './features/jobs/run/process-items.ts';
+} from './features/jobs/run/lists/process-items.ts';
 export type { DeliveryInfo } from './tasks/outcome/request.ts';
 export type { LimitOptions, PythonLock, UniqueOptions } from './tasks/options/feature-types.ts';
 export type { ResourceLimits } from './tasks/options/resource-limits.ts';

@@ -1,14 +1,14 @@
 /** The public context of a task: the core's, with the members of the features. */
 import type { AnySignature, Signature } from '../canvas/signature.ts';
 import { OPEN_BATCHES, openBatchesOf } from '../features/batches/open-batches.ts';
-import type { Checkpoint } from '../features/jobs/run/checkpoint.ts';
+import type { Checkpoint } from '../features/jobs/run/journal/checkpoint.ts';
 import type { JobRun } from '../features/jobs/run/job-run.ts';
 import {
   processCursor,
   type CursorOptions,
   type CursorResult,
   type CursorSource,
-} from '../features/jobs/run/process-cursor.ts';
+} from '../features/jobs/run/lists/process-cursor.ts';
 import {
   processItems,
   type CollectedResult,
@@ -19,9 +19,9 @@ import {
   type StatefulEach,
   type StatefulOptions,
   type StatefulResult,
-} from '../features/jobs/run/process-items.ts';
+} from '../features/jobs/run/lists/process-items.ts';
 import { ResumableRun } from '../features/jobs/run/resumable-run.ts';
-import { callWork, sleepWork, stepWork, valueWork, type WaitOptions } from '../features/jobs/run/step-work.ts';
+import { callWork, sleepWork, stepWork, valueWork, type WaitOptions } from '../features/jobs/run/steps/step-work.ts';
 import type { JobKeys } from '../features/jobs/store/keys.ts';
 import { waitsOf } from '../protocol/waits.ts';
 import { isJobMessage } from '../protocol/job-message.ts';

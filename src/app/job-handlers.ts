@@ -3,7 +3,7 @@
  * `job` option, they make every run a job, which can be listed, paused and resumed. One instance serves all runs, so
  * per-run data belongs in `this.task`.
  */
-import type { Checkpoint } from '../features/jobs/run/checkpoint.ts';
+import type { Checkpoint } from '../features/jobs/run/journal/checkpoint.ts';
 import { TaskHandler } from './task-handler.ts';
 import type {
   CollectedResult,
@@ -11,7 +11,7 @@ import type {
   ProcessOptions,
   ProcessResult,
   StatefulOptions,
-} from '../features/jobs/run/process-items.ts';
+} from '../features/jobs/run/lists/process-items.ts';
 import type { TaskLogger } from '../tasks/outcome/task-logger.ts';
 import { defineResource, type Resource } from '../tasks/context/resources.ts';
 

@@ -1,5 +1,5 @@
 /** The base class of class-based handlers. Counterpart: celery/app/task.py Task with `base=`, 5.6.3. */
-import { type Checkpoint } from '../features/jobs/run/checkpoint.ts';
+import { type Checkpoint } from '../features/jobs/run/journal/checkpoint.ts';
 import { currentTask, type RetryOptions, type TaskLogger } from '../tasks/context/context.ts';
 import type { TaskContext } from './context.ts';
 import { type Retry } from '../tasks/outcome/predicates.ts';

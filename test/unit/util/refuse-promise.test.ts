@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { Routes } from '../../../src/client/routes.ts';
-import { DoneItems } from '../../../src/features/jobs/run/done-items.ts';
+import { DoneItems } from '../../../src/features/jobs/run/lists/done-items.ts';
 import { signature } from '../../../src/canvas/canvas.ts';
 import { decodeTyped, registerType } from '../../../src/protocol/serializers/json-types.ts';
 

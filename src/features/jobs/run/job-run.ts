@@ -7,10 +7,10 @@ import type { KeyValue } from '../../../backend/key-value.ts';
 import { readMeta } from '../store/meta.ts';
 import type { JobKeys } from '../store/keys.ts';
 import { isJobMessage } from '../../../protocol/job-message.ts';
-import type { Checkpoint } from './checkpoint.ts';
+import type { Checkpoint } from './journal/checkpoint.ts';
 import { JobLog } from './job-log.ts';
 import { Pause } from '../../../tasks/outcome/predicates.ts';
-import { CheckpointSchedule } from './process-items.ts';
+import { CheckpointSchedule } from './lists/process-items.ts';
 import type { TaskRequest } from '../../../tasks/outcome/request.ts';
 import type { TaskLogger } from '../../../tasks/outcome/task-logger.ts';
 

@@ -10,15 +10,15 @@ import type { RunHooks } from '../../../tasks/trace.ts';
 import { callOf, hashOf, inheritedCall, readCall, type Call, type CallConfig } from '../store/call.ts';
 import { STANDARD_KEYS, type JobKeys } from '../store/keys.ts';
 import { Progress } from '../store/call-progress.ts';
-import { blankStartOf } from './blank-starts.ts';
-import { Checkpoint } from './checkpoint.ts';
-import { isListCheckpoint } from './done-items.ts';
-import type { LoopPorts, LoopStore } from './item-loop.ts';
+import { blankStartOf } from './journal/blank-starts.ts';
+import { Checkpoint } from './journal/checkpoint.ts';
+import { isListCheckpoint } from './lists/done-items.ts';
+import type { LoopPorts, LoopStore } from './lists/item-loop.ts';
 import { JobRun } from './job-run.ts';
-import { Journal } from './journal.ts';
-import type { JournalPorts } from './journal-writer.ts';
-import { reportLateHandler } from './late-handler.ts';
-import { Steps } from './steps.ts';
+import { Journal } from './journal/journal.ts';
+import type { JournalPorts } from './journal/journal-writer.ts';
+import { reportLateHandler } from './waits/late-handler.ts';
+import { Steps } from './steps/steps.ts';
 import { isLaterAttempt } from '../../../protocol/origin.ts';
 
 export class ResumableRun implements RunHooks {

@@ -112,7 +112,7 @@ export interface Attempt {
 
 export interface StepFailure extends Attempt {
   readonly order?: number;
-  /** The thrown value (run/stored-error.ts). */
+  /** The thrown value (run/outcomes/stored-error.ts). */
   readonly error: unknown;
 }
 

@@ -7,7 +7,7 @@
  *   job_meta:<id>        The same, from older managers. Expires after 24 hours. celeriac only reads it.
  *   job:pause:<id>       "1" asks the job to stop. Expires after 24 hours, with the meta while the job is queued,
  *                        and never once the job has stopped.
- *   checkpoint:<id>      The job's progress (features/jobs/run/checkpoint.ts).
+ *   checkpoint:<id>      The job's progress (features/jobs/run/journal/checkpoint.ts).
  *   job:log:<id>         List of JSON log lines. Expires after 7 days.
  *   celeriac:job:<id>    Hash with the job's message, worker and state. Expires with the meta; never while paused.
  *   celeriac:job-results:<id>  Hash with item results and steps (journal-fields.ts). Expires with the checkpoint.

@@ -19,7 +19,7 @@ import { CALL_HEADER } from '../../../protocol/origin.ts';
 import { REVOKED } from '../../../protocol/states.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 import { predecessors, handedOn } from '../../continuation/worker/continuation.ts';
-import { noteBlankStart } from '../run/blank-starts.ts';
+import { noteBlankStart } from '../run/journal/blank-starts.ts';
 import { completeWithOutcome } from './job-already-done.ts';
 import { closeIfFailed, closeStartedJob, type JobClosingPorts, type StartedJob } from './job-closing.ts';
 import type { WaitingRecord } from '../store/job-waiting.ts';

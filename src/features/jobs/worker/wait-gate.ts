@@ -6,7 +6,7 @@
  *   a value is sent      its sender (../store/job-values.ts)
  *   a time comes         the message is due then
  *   the job is paused    the job manager. The message passes, so that the job is shelved
- *   the handler goes on  its run (../run/late-handler.ts)
+ *   the handler goes on  its run (../run/waits/late-handler.ts)
  *
  * Most wake-ups find only a parked message, so the gate checks once more after it has parked one.
  */

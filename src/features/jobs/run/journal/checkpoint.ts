@@ -1,0 +1,129 @@
+/**
+ * A checkpoint stores the progress of a long task, so that its next run or a resumed job can continue from there. The
+ * key and format match those of existing Python job managers (features/jobs/store/checkpoint-format.ts). By default it is kept for 24 hours.
+ */
+import { type KeyValue } from '../../../../backend/key-value.ts';
+import { ANY_CALL } from '../../../../backend/progress.ts';
+import { readCheckpoint, writeCheckpoint } from '../../store/checkpoint-format.ts';
+import { STANDARD_KEYS, type JobKeys } from '../../store/keys.ts';
+import { Progress } from '../../store/call-progress.ts';
+
+export interface CheckpointOptions {
+  /** The checkpoint's key and its time to live after the last save. @defaultValue `checkpoint:<id>`, one day */
+  readonly keys?: JobKeys;
+  /** Returns the data that a job was resumed with, or undefined. It is used until the job saves its own checkpoint. */
+  readonly given?: () => unknown;
+  /** Wraps every write, and drops it if the run has ended. */
+  readonly guard?: (write: () => Promise<void>) => Promise<void>;
+  /** The run's steps, which expire and are deleted with the checkpoint. */
+  readonly journal?: { readonly isUsed: boolean; reset(): void };
+  /** The stored progress of the run's call. @defaultValue that of the call with this id that started last @internal */
+  readonly progress?: Progress;
+}
+
+/**
+ * Saves how far a task has come, so that a retry, a redelivery or a resumed job continues there.
+ * @example
+ * ```ts
+ * import { app } from './tasks.js';
+ *
+ * app.task('rows.copy', { bind: true, acksLate: true }, async (task, total: number) => {
+ *   const saved = await task.checkpoint.load<{ next: number }>();
+ *   for (let next = saved?.next ?? 0; next < total; next += 1) await task.checkpoint.save({ next: next + 1 });
+ *   await task.checkpoint.clear();
+ * });
+ * ```
+ */
+export class Checkpoint {
+  /** True if the checkpoint should be deleted when the task succeeds. @internal */
+  clearsOnSuccess = false;
+  readonly #taskId: string;
+  readonly #taskName: string;
+  readonly #progress: Progress;
+  readonly #keys: JobKeys;
+  readonly #resumeData: (() => unknown) | undefined;
+  readonly #guard: (write: () => Promise<void>) => Promise<void>;
+  readonly #journal: CheckpointOptions['journal'];
+  #isSavedByTask = false;
+
+  constructor(
+    taskId: string,
+    taskName: string,
+    values: () => KeyValue | Promise<KeyValue>,
+    { keys = STANDARD_KEYS, given, journal, progress, guard = (write) => write() }: CheckpointOptions = {},
+  ) {
+    this.#taskId = taskId;
+    this.#taskName = taskName;
+    this.#progress = progress ?? new Progress({ id: taskId, keys, values, call: () => ANY_CALL });
+    this.#keys = keys;
+    this.#resumeData = given;
+    this.#journal = journal;
+    this.#guard = guard;
+  }
+
+  /** The key under which the result backend stores the checkpoint. */
+  get key(): string {
+    return this.#keys.checkpoint(this.#taskId);
+  }
+
+  /**
+   * True if the handler saved a checkpoint in this run. The checkpoints that `task.progress()` saves automatically do
+   * not count. @internal
+   */
+  get isSavedByTask(): boolean {
+    return this.#isSavedByTask;
+  }
+
+  /**
+   * Replaces the checkpoint with `data`, and resolves once it is stored. Rejects with EncodeError if `data` cannot be
+   * serialized, or with BackendError if Redis rejects the write or stays unreachable.
+   */
+  async save(data: unknown): Promise<void> {
+    this.#isSavedByTask = true;
+    await this.#write(data);
+  }
+
+  /** Like `save`, but for automatic progress checkpoints, which are deleted when the task succeeds. @internal */
+  async saveProgress(data: unknown): Promise<void> {
+    this.clearsOnSuccess = true;
+    await this.#write(data);
+  }
+
+  /**
+   * Like `save`, but atomically also stores the results of the items that were processed since the last save. @internal
+   */
+  async saveWithResults(data: unknown, results: Readonly<Record<string, string>>): Promise<void> {
+    this.#isSavedByTask = true;
+    await this.#write(data, results);
+  }
+
+  /** Returns all stored item results by item key. @internal */
+  async loadResults(): Promise<Readonly<Record<string, string>>> {
+    return (await this.#progress.read()).fields;
+  }
+
+  async #write(data: unknown, fields: Readonly<Record<string, string>> = {}): Promise<void> {
+    const text = writeCheckpoint(this.#taskName, data);
+    await this.#guard(async () => {
+      await this.#progress.write(text, { fields });
+    });
+  }
+
+  /**
+   * Returns the last checkpoint saved for this call (by celeriac or Python), or else the data that the job was
+   * resumed with, or null. Rejects with DecodeError if the stored checkpoint is invalid.
+   */
+  async load<Data = unknown>(): Promise<Data | null> {
+    const text = await this.#progress.readCheckpoint();
+    const saved = text === null ? null : readCheckpoint(this.key, text);
+    // Fall back to the data that this job was resumed with, even if the key exists: pausing a job before its first save
+    // stores a placeholder checkpoint whose data is null.
+    return (saved ?? this.#resumeData?.() ?? null) as Data | null;
+  }
+
+  /** Deletes the checkpoint and the stored steps. Call this when the task is done. */
+  async clear(): Promise<void> {
+    await this.#guard(() => this.#progress.clear());
+    this.#journal?.reset();
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * Writes the changes that a run makes to its journal within one tick in one call, and so atomically. Redis refuses a write
+ * once a later run has written, because a write that was stuck in the network would replace results that are in use.
+ */
+import { endOfTick } from '../../../../util/async/turns.ts';
+import { writeCheckpoint } from '../../store/checkpoint-format.ts';
+import type { Progress, WriteOptions } from '../../store/call-progress.ts';
+import { RUN_FIELD, STEP_PREFIX } from '../../store/journal-fields.ts';
+import type { PauseSigns } from './pause-signs.ts';
+
+export interface JournalPorts {
+  readonly taskName: string;
+  readonly progress: Progress;
+  /**
+   * How far the record of a step's start has come when its function is called, if it directly follows another step.
+   * `queued` is sent when the function first waits, and so suits only a function that does not block. @defaultValue `stored`
+   */
+  readonly startsWhen?: 'stored' | 'sent' | 'queued';
+  /** Set if the journal is known to be empty. */
+  readonly blankStart?: PauseSigns | undefined;
+  readonly guard: <T>(write: () => Promise<T>) => Promise<T | undefined>;
+}
+
+/** The new text of a field, or undefined to delete it. */
+export type Change = readonly [field: string, text: string | undefined];
+
+type Changes = Map<string, string | undefined>;
+
+interface Chunk {
+  readonly changes: Changes;
+  readonly unlessPaused: boolean;
+  readonly tick: Promise<void>;
+  readonly written: Promise<boolean | undefined>;
+  characters: number;
+}
+
+/** A chunk takes no further changes beyond these sizes, so that it does not block Redis. */
+const MAX_FIELDS = 1000;
+const MAX_CHARACTERS = 1_048_576;
+
+export class JournalWriter {
+  readonly #ports: JournalPorts;
+  readonly #pauseSigns: PauseSigns;
+  #chunk: Chunk | undefined;
+  #announced: Changes | undefined;
+  #emptyCheckpoint: string | undefined;
+  #runNumber = Date.now();
+
+  constructor(ports: JournalPorts, pauseSigns: PauseSigns) {
+    this.#ports = ports;
+    this.#pauseSigns = pauseSigns;
+  }
+
+  /** Resolves to true if the changes were written, and no sign of a pause was found. */
+  write(changes: readonly Change[], unlessPaused = false): Promise<boolean | undefined> {
+    let chunk = this.#chunk;
+    if (chunk?.tick !== endOfTick() || chunk.unlessPaused !== unlessPaused || isFull(chunk))
+      chunk = this.#chunk = this.#begin(unlessPaused);
+    for (const [field, text] of changes) {
+      this.#announced?.delete(field);
+      chunk.changes.set(field, text);
+      chunk.characters += text?.length ?? 0;
+    }
+    return chunk.written;
+  }
+
+  /**
+   * Sends the first record of a step, for which nothing waits. It is dropped if the step ends in this tick, and Redis ignores
+   * it if it arrives after that end. The end repeats all of it, so a failure loses nothing.
+   */
+  announce(changes: readonly Change[]): void {
+    if (this.#announced === undefined || this.#chunk !== undefined || this.#announced.size > MAX_FIELDS) {
+      const announced = (this.#announced = new Map());
+      void endOfTick().then(() => this.#sendAnnounced(announced));
+    }
+    for (const [field, text] of changes) this.#announced.set(field, text);
+    // Writes and announcements keep their order.
+    this.#chunk = undefined;
+  }
+
+  #sendAnnounced(changes: Changes): void {
+    if (this.#announced === changes) this.#announced = undefined;
+    if (changes.size === 0) return;
+    const unlessSet = [...changes.keys()].filter((field) => field.startsWith(STEP_PREFIX) && changes.get(field));
+    this.#ports.guard(() => this.#send(changes, { unlessSet })).catch(() => undefined);
+  }
+
+  #begin(unlessPaused: boolean): Chunk {
+    const [tick, changes]: [Promise<void>, Changes] = [endOfTick(), new Map()];
+    const written = this.#ports.guard(async () => {
+      await tick;
+      const askedAt = performance.now();
+      const isFlagged = await this.#send(changes, { onPause: unlessPaused ? 'prevent' : 'report' });
+      this.#pauseSigns.note(isFlagged, askedAt);
+      return !isFlagged;
+    });
+    return { changes, unlessPaused, tick, written, characters: 0 };
+  }
+
+  /** Returns true if it has found a sign of a pause. */
+  async #send(changes: Changes, condition: Pick<WriteOptions, 'onPause' | 'unlessSet'>): Promise<boolean> {
+    const { progress, taskName } = this.#ports;
+    const [fields, drop] = [{} as Record<string, string>, [] as string[]];
+    for (const [field, text] of changes) {
+      if (text === undefined) drop.push(field);
+      else fields[field] = text;
+    }
+    changes.clear();
+    // Python's job managers resume only a job that has a checkpoint, so store an empty one if there is none.
+    const checkpoint = (this.#emptyCheckpoint ??= writeCheckpoint(taskName, null));
+    for (;;) {
+      const version = [RUN_FIELD, this.#runNumber] as const;
+      const stored = await progress.write(checkpoint, { keepsCheckpoint: true, fields, drop, version, ...condition });
+      const higher = stored.fields[RUN_FIELD];
+      if (higher === undefined) return stored.isFlagged === true;
+      // The other run may only have had a faster clock. If this one has lost its message, the worker's fence stops it now.
+      this.#runNumber = Math.max(this.#runNumber, Number(higher) + 1);
+    }
+  }
+}
+
+function isFull({ changes, characters }: Chunk): boolean {
+  return changes.size > MAX_FIELDS || characters > MAX_CHARACTERS;
+}

@@ -1,0 +1,278 @@
+/** A run's access to its journal, which store/journal-fields.ts describes. It reads the journal once, and writes each change. */
+import { dumps, loads } from '../../../../protocol/serializers/json.ts';
+import { endOfTurn } from '../../../../util/async/turns.ts';
+import {
+  ARRIVAL_PREFIX,
+  IDLE_FIELD,
+  LOOP_PREFIX,
+  MAX_SHOWN_STEPS,
+  NOTE_PREFIXES,
+  parseStep,
+  RESULT_PREFIX,
+  STEP_COUNT,
+  STEP_PREFIX,
+  VALUE_PREFIX,
+  type StepNotes,
+  type StepRecord,
+} from '../../store/journal-fields.ts';
+import type { LoopStore } from '../lists/item-loop.ts';
+import { JournalWriter, type Change, type JournalPorts } from './journal-writer.ts';
+import { PauseSigns } from './pause-signs.ts';
+
+type Note = keyof StepNotes;
+type StartNotes = { readonly [Kind in 'wait' | 'item']: StepNotes[Kind] | undefined };
+
+const NOTES = Object.keys(NOTE_PREFIXES) as Note[];
+
+export class Journal {
+  readonly #ports: JournalPorts;
+  readonly #pauseSigns: PauseSigns;
+  readonly #writer: JournalWriter;
+  readonly #records = new Map<string, { readonly index: number; readonly step: StepRecord }>();
+  /** The names in `#records`, by index. */
+  readonly #recorded = new Map<number, string>();
+  readonly #results = new Map<string, string>();
+  readonly #values = new Map<string, string>();
+  readonly #notes: { readonly [Kind in Note]?: Map<string, StepNotes[Kind]> } = {};
+  /** The names of the steps in each item, by its path. */
+  readonly #items = new Map<string, Set<string>>();
+  /** The fields of each list and cursor, by its path. */
+  readonly #loops = new Map<string, Map<string, string>>();
+  #stepCount = 0;
+  #lastOrder = 0;
+  #idleMs = 0;
+  #loading: Promise<void> | undefined;
+
+  constructor(ports: JournalPorts) {
+    this.#ports = ports;
+    this.#pauseSigns = ports.blankStart ?? new PauseSigns();
+    this.#writer = new JournalWriter(ports, this.#pauseSigns);
+  }
+
+  get isUsed(): boolean {
+    return this.#loading !== undefined;
+  }
+
+  /** The encoded results of the steps that earlier runs finished, by name. */
+  get results(): ReadonlyMap<string, string> {
+    return this.#results;
+  }
+
+  /** The encoded values that had been sent to the job when the journal was read, by name. */
+  get values(): ReadonlyMap<string, string> {
+    return this.#values;
+  }
+
+  /** True if an exchange has found a sign of a pause or cancel. */
+  get mayBePaused(): boolean {
+    return this.#pauseSigns.isSeen;
+  }
+
+  get idleMs(): number {
+    return this.#idleMs;
+  }
+
+  load(): Promise<void> {
+    return (this.#loading ??= this.#read());
+  }
+
+  /** Returns a value that has been sent by now, or undefined. */
+  async readValue(name: string): Promise<string | undefined> {
+    const field = VALUE_PREFIX + name;
+    return this.#values.get(name) ?? (await this.#ports.progress.readSome([field]))[field];
+  }
+
+  /** Returns true if a value came after this time, while a step was waiting for it. */
+  async hasComeAfter(name: string, timeMs: number): Promise<boolean> {
+    const field = ARRIVAL_PREFIX + name;
+    return Number((await this.#ports.progress.readSome([field]))[field]) > timeMs;
+  }
+
+  /** Forgets what was read, after the stored journal was deleted. */
+  reset(): void {
+    for (const known of [this.#results, this.#items, this.#loops, ...Object.values(this.#notes)]) known.clear();
+  }
+
+  /** Numbers the ends of steps, for their replay. */
+  nextOrder(): number {
+    return (this.#lastOrder += 1);
+  }
+
+  stepOf(name: string): StepRecord | undefined {
+    return this.#records.get(name)?.step;
+  }
+
+  /** Returns one kind of note for all steps that have it, by name. */
+  notes<Kind extends Note>(kind: Kind): ReadonlyMap<string, StepNotes[Kind]> {
+    return this.#notesOf(kind);
+  }
+
+  /** Sets a note of a step, or deletes it if `note` is undefined. */
+  async saveNote<Kind extends Note>(kind: Kind, name: string, note: StepNotes[Kind] | undefined): Promise<void> {
+    const changes = this.#setNote(kind, name, note);
+    if (changes.length > 0) await this.#write(changes);
+  }
+
+  /** Keeps the result of a step that this run has finished, for another start of the step around it. */
+  remember(name: string, result: string): void {
+    this.#results.set(name, result);
+  }
+
+  /**
+   * Records the start of a step, unless `pausePoint` throws. Directly after an exchange that has found no sign of a pause,
+   * the first start of a function does not wait for Redis. Returns undefined if it need not wait at all.
+   */
+  startStep(step: StepRecord, notes: StartNotes, pausePoint: () => Promise<void>): Promise<void> | undefined {
+    const { name } = step;
+    const isFirst = !this.#records.has(name);
+    const changes = this.#setStep(step);
+    if (notes.item !== undefined) changes.push(...this.#setNote('item', name, notes.item));
+    if (notes.wait !== undefined) changes.push(...this.#setNote('wait', name, notes.wait));
+    const { startsWhen = 'stored' } = this.#ports;
+    if (startsWhen === 'stored' || notes.wait !== undefined || !isFirst || !this.#pauseSigns.isRuledOut)
+      return this.#writeUnlessPaused(changes, pausePoint);
+    this.#writer.announce(this.#withCount(changes));
+    return startsWhen === 'sent' ? endOfTurn() : undefined;
+  }
+
+  /** The write itself checks for a pause, so `pausePoint` takes an exchange of its own only after a sign of one. */
+  async #writeUnlessPaused(changes: readonly Change[], pausePoint: () => Promise<void>): Promise<void> {
+    if (!this.#pauseSigns.isSeen && (await this.#write(changes, true)) === true) return;
+    await pausePoint();
+    await this.#write(changes);
+  }
+
+  /** Records a step. Its result atomically replaces the progress of its lists and cursors, which `loops` names. */
+  saveStep(step: StepRecord, result?: string, loops: readonly string[] = []): Promise<unknown> {
+    const changes = this.#setStep(step);
+    const item = this.#notes.item?.get(step.name);
+    // The announcement of the step's start may have been lost.
+    if (item !== undefined) changes.push([NOTE_PREFIXES.item + step.name, item]);
+    if (result !== undefined) changes.push([RESULT_PREFIX + step.name, result]);
+    return this.#write(loops.length === 0 ? changes : changes.concat(loops.flatMap((path) => this.#drop(path))));
+  }
+
+  /** Returns the store of one list or cursor. */
+  loop(path: string): LoopStore {
+    const own = LOOP_PREFIX + path;
+    const saveWithResults: LoopStore['saveWithResults'] = async (data, results) => {
+      const items = Object.entries(results).map(([id, text]) => [`${own}\n${id}`, text] as const);
+      const changes = [[own, dumps(data)] as const, ...items];
+      for (const [field, text] of changes) this.#fieldsOf(path).set(field, text);
+      await this.#write(changes);
+    };
+    return {
+      load: () => this.load().then(() => loads(this.#fieldsOf(path).get(own) ?? 'null')),
+      save: (data) => saveWithResults(data, {}),
+      saveWithResults,
+      loadResults: async () => {
+        const items = [...this.#fieldsOf(path)].filter(([field]) => field !== own);
+        return Object.fromEntries(items.map(([field, text]) => [field.slice(own.length + 1), text]));
+      },
+    };
+  }
+
+  hasStepsIn(itemPath: string): boolean {
+    return this.#items.has(itemPath);
+  }
+
+  /** Deletes the progress of the loops with these paths, and the steps in the items with these paths. */
+  async drop(paths: readonly string[]): Promise<void> {
+    await this.#write(paths.flatMap((path) => this.#drop(path)));
+  }
+
+  #drop(path: string): Change[] {
+    const changes: Change[] = [...(this.#loops.get(path)?.keys() ?? [])].map((field) => [field, undefined]);
+    for (const name of this.#items.get(path) ?? []) {
+      this.#results.delete(name);
+      changes.push([RESULT_PREFIX + name, undefined]);
+      // The owner stays, so that a name that was used twice keeps failing.
+      for (const kind of NOTES) if (kind !== 'owner') changes.push(...this.#setNote(kind, name, undefined));
+    }
+    this.#loops.delete(path);
+    this.#items.delete(path);
+    return changes;
+  }
+
+  /** A new record pushes the oldest one out. */
+  #setStep(step: StepRecord): Change[] {
+    const known = this.#records.get(step.name)?.index;
+    const index = known ?? this.#stepCount++;
+    this.#keepRecord(index, step);
+    const changes: Change[] = [[`${STEP_PREFIX}${index}`, JSON.stringify(step)]];
+    const oldest = index - MAX_SHOWN_STEPS;
+    if (known !== undefined || oldest < 0) return changes;
+    this.#records.delete(this.#recorded.get(oldest) ?? '');
+    this.#recorded.delete(oldest);
+    return [...changes, [`${STEP_PREFIX}${oldest}`, undefined]];
+  }
+
+  #keepRecord(index: number, step: StepRecord): void {
+    this.#records.set(step.name, { index, step });
+    this.#recorded.set(index, step.name);
+  }
+
+  #setNote<Kind extends Note>(kind: Kind, name: string, note: StepNotes[Kind] | undefined): Change[] {
+    const field = NOTE_PREFIXES[kind] + name;
+    if (note === undefined) return this.#notes[kind]?.delete(name) === true ? [[field, undefined]] : [];
+    this.#keepNote(kind, name, note);
+    return [[field, typeof note === 'string' ? note : dumps(note)]];
+  }
+
+  #keepNote<Kind extends Note>(kind: Kind, name: string, note: StepNotes[Kind]): void {
+    this.#notesOf(kind).set(name, note);
+    if (kind !== 'item') return;
+    const path = note as string;
+    this.#items.set(path, (this.#items.get(path) ?? new Set<string>()).add(name));
+  }
+
+  #notesOf<Kind extends Note>(kind: Kind): Map<string, StepNotes[Kind]> {
+    const notes = this.#notes as Record<Kind, Map<string, StepNotes[Kind]> | undefined>;
+    return (notes[kind] ??= new Map<string, StepNotes[Kind]>());
+  }
+
+  #fieldsOf(path: string): Map<string, string> {
+    const fields = this.#loops.get(path) ?? new Map<string, string>();
+    this.#loops.set(path, fields);
+    return fields;
+  }
+
+  async #read(): Promise<void> {
+    if (this.#ports.blankStart !== undefined) return;
+    const askedAt = performance.now();
+    const { fields, isFlagged = false } = await this.#ports.progress.read();
+    this.#pauseSigns.note(isFlagged, askedAt);
+    for (const [field, text] of Object.entries(fields)) this.#readField(field, text);
+    const ends = [
+      [...this.#records.values()].map(({ step }) => step),
+      ...this.notes('failures').values(),
+      ...this.notes('calls').values(),
+    ];
+    for (const { order = 0 } of ends.flat()) this.#lastOrder = Math.max(this.#lastOrder, order);
+  }
+
+  #readField(field: string, text: string): void {
+    const prefix = field.slice(0, field.indexOf(':', 'celeriac:'.length) + 1);
+    const name = field.slice(prefix.length);
+    const kind = NOTES.find((each) => NOTE_PREFIXES[each] === prefix);
+    if (kind !== undefined)
+      this.#keepNote(kind, name, kind === 'owner' || kind === 'item' ? text : (loads(text) as StepNotes[Note]));
+    else if (field === STEP_COUNT) this.#stepCount = Number(text);
+    else if (field === IDLE_FIELD) this.#idleMs = Number(text) || 0;
+    else if (prefix === RESULT_PREFIX) this.#results.set(name, text);
+    else if (prefix === VALUE_PREFIX) this.#values.set(name, text);
+    else if (prefix === LOOP_PREFIX) this.#fieldsOf(name.split('\n', 1)[0] ?? '').set(field, text);
+    else if (prefix === STEP_PREFIX) {
+      const step = parseStep(text);
+      if (step !== null) this.#keepRecord(Number(name), step);
+    }
+  }
+
+  #write(changes: readonly Change[], unlessPaused = false): Promise<boolean | undefined> {
+    return this.#writer.write(this.#withCount(changes), unlessPaused);
+  }
+
+  #withCount(changes: readonly Change[]): Change[] {
+    return [...changes, [STEP_COUNT, String(this.#stepCount)]];
+  }
+}

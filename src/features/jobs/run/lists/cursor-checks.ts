@@ -1,0 +1,53 @@
+/** Finds cursors that a later run would not get back as they were. */
+import { types } from 'node:util';
+import { loads } from '../../../../protocol/serializers/json.ts';
+
+export interface CursorFlaws {
+  /** The class of a part of the cursor that is read back as another type. */
+  readonly changedType: string | null;
+  readonly warnings: readonly string[];
+}
+
+/** @param text - the cursor's stored form */
+export function flawsOf(cursor: unknown, text: string): CursorFlaws {
+  const pairs = [...partsOf(cursor, loads(text))];
+  const changed = pairs.find(([given, stored]) => typeOf(given) !== typeOf(stored));
+  const changedType = changed === undefined ? null : typeOf(changed[0]);
+  const warnings: string[] = [];
+  if (changedType !== null) warnings.push(`processWithCursor: after a pause or retry, ${changeOf(changedType)}`);
+  if (pairs.some(([given]) => types.isDate(given)))
+    warnings.push(
+      'processWithCursor: the cursor contains a Date, which drops microseconds. If the database has them, as PostgreSQL does, ' +
+        'a later run skips or repeats rows. Select the time as text, and use that in cursorOf',
+    );
+  return { changedType, warnings };
+}
+
+export function nothingReadError(changedType: string): TypeError {
+  return new TypeError(
+    `processWithCursor: read yielded nothing after the saved cursor, although the last run had not reached the end. Probably ${changeOf(changedType)}`,
+  );
+}
+
+function changeOf(type: string): string {
+  return `read does not get the cursor's ${type} back, but its JSON form. Return a string or number from cursorOf, and convert it back in read`;
+}
+
+/** Yields each part of a cursor with its stored copy. */
+function* partsOf(given: unknown, stored: unknown): Generator<readonly [unknown, unknown]> {
+  yield [given, stored];
+  const type = typeOf(given);
+  if ((type !== 'Array' && type !== 'Object') || type !== typeOf(stored)) return;
+  for (const [key, part] of Object.entries(given as object))
+    if (part !== undefined) yield* partsOf(part, Reflect.get(stored as object, key));
+}
+
+/** A small bigint that becomes a number, or a Buffer that becomes other bytes, still compares equal in a query. */
+function typeOf(value: unknown): string {
+  if (typeof value === 'bigint') return 'number';
+  if (typeof value !== 'object' || value === null) return typeof value;
+  if (types.isDate(value)) return 'Date';
+  if (types.isUint8Array(value)) return 'bytes';
+  const { constructor } = (Object.getPrototypeOf(value) ?? {}) as { readonly constructor?: { readonly name: string } };
+  return constructor?.name ?? 'Object';
+}

@@ -1,0 +1,178 @@
+/** Tracks a job's finished items in the checkpoint formats that Python job managers read and write. */
+import { createHash } from 'node:crypto';
+import { IllegalStateError } from '../../../../errors.ts';
+import { globalSingleton } from '../../../../util/values/global-singleton.ts';
+import { isObjectNotArray } from '../../../../util/values/objects.ts';
+import { refusePromise } from '../../../../util/async/refuse-promise.ts';
+
+type Id = string | number;
+
+const batches = globalSingleton('batches', () => new WeakSet<object>());
+
+/** Marks an array as a batch, which is identified by its members. */
+export function markBatch<Item>(batch: Item[]): Item[] {
+  batches.add(batch);
+  return batch;
+}
+
+/**
+ * The set of finished items. Items are identified by id if all ids are distinct, and otherwise by index. An index means
+ * nothing in a list that has changed, so a hash of the items at the finished indexes is saved too.
+ */
+export class DoneItems<Item> {
+  /** True if the checkpoint is ignored, because it has indexes and the list has been given `idOf` since. */
+  readonly startsOver: boolean;
+  readonly #items: readonly Item[];
+  readonly #ids: readonly Id[];
+  /** Read before any item runs, because the callback may change its item. Null for an item that has a usable id. */
+  readonly #identities: readonly (readonly (string | null)[] | null)[];
+  readonly #areDistinct: boolean;
+  readonly #members: number;
+  readonly #done = new Set<number>();
+  #last = -1;
+  /** The XOR of the items' hashes, so the order in which they finish does not matter. */
+  #hash = 0n;
+
+  /** @throws IllegalStateError if the list has changed so that a resume could skip items. */
+  constructor(saved: unknown, items: readonly Item[], idOf?: (item: Item, index: number) => Id) {
+    const ids = items
+      .map(idOf ?? ((item, index) => ownId(item) ?? index))
+      .map((id) => refusePromise(id, 'processWithCheckpoints: idOf'));
+    const fields = isObjectNotArray(saved) ? saved : {};
+    this.#items = items;
+    this.#ids = ids;
+    this.#areDistinct = new Set(ids.map(keyOf)).size === ids.length;
+    this.#members = items.reduce((sum, item) => sum + membersOf(item).length, 0);
+    this.#identities = items.map((item, index) => {
+      if (this.#areDistinct && (idOf !== undefined || ownId(item) !== undefined)) return null;
+      return idOf === undefined ? membersOf(item).map(identityOf) : [keyOf(ids[index])];
+    });
+    this.startsOver = 'items_hash' in fields && idOf !== undefined && this.#areDistinct;
+    if (!this.startsOver) this.#restore(fields);
+  }
+
+  get size(): number {
+    return this.#done.size;
+  }
+
+  *remaining(): Generator<number> {
+    for (const index of this.#items.keys()) if (!this.#done.has(index)) yield index;
+  }
+
+  /** Returns the key for the lists inside an item. Another item at the same index must not inherit their progress. */
+  pathAt(index: number): string {
+    return this.#isByIndex(index) ? this.#hashAt(index).toString(16) : this.keyAt(index);
+  }
+
+  /** Returns the key under which the item's result is stored. */
+  keyAt(index: number): string {
+    return keyOf(this.#areDistinct ? this.#ids[index] : index);
+  }
+
+  keys(): string[] {
+    return this.#ids.map((_, index) => this.keyAt(index));
+  }
+
+  add(index: number): void {
+    this.#done.add(index);
+    if (this.#areDistinct) this.#hash ^= this.#hashAt(index);
+    // `#last` is saved as `last_index`, and Python job managers resume with the item after it. Advance it only across
+    // consecutive finished items, or they would skip an unfinished one.
+    while (this.#done.has(this.#last + 1)) {
+      this.#last += 1;
+      // Without distinct ids, a resume knows only these consecutive items.
+      if (!this.#areDistinct) this.#hash ^= this.#hashAt(this.#last);
+    }
+  }
+
+  toData(total: number): Record<string, unknown> {
+    const sizes = { total_members: this.#members, last_batch_size: this.#identitiesAt(total - 1).length };
+    return {
+      last_index: this.#last,
+      processed_ids: Array.from(this.#done, (index) => this.#ids[index]),
+      total_items: total,
+      ...(this.#hash === 0n ? {} : { items_hash: this.#hash.toString(16) }),
+      ...(this.#hash !== 0n && isBatch(this.#items.at(-1)) ? sizes : {}),
+    };
+  }
+
+  #restore(saved: Readonly<Record<string, unknown>>): void {
+    const { items_hash: hash, total_items: total, total_members: members, last_batch_size: lastSize } = saved;
+    const { start, processed } = readSaved(saved);
+    const known = new Set(processed?.map(keyOf));
+    let grownHash = 0n;
+    let isUnverified = false;
+    for (const [index, id] of this.#ids.entries()) {
+      const isDone = processed === null ? index < start : known.has(keyOf(id)) && (this.#areDistinct || index < start);
+      if (!isDone) continue;
+      const identities = this.#identitiesAt(index);
+      isUnverified ||= this.#isByIndex(index) && (hash === undefined || identities.includes(null));
+      // A list that grows fills its last batch, which then runs again. With `state`, that would count its members twice.
+      const hasGrown = index + 1 === total && identities.length > Number(lastSize) && !('state' in saved);
+      if (hasGrown) grownHash = this.#hashAt(index, Number(lastSize));
+      else this.add(index);
+    }
+    if (isUnverified && (this.#items.length < Number(total) || this.#members < Number(members)))
+      throw changedError('the list has become shorter');
+    if (hash !== undefined && hash !== (this.#hash ^ grownHash).toString(16))
+      throw changedError('the finished items have changed');
+  }
+
+  #isByIndex(index: number): boolean {
+    return this.#identities[index] !== null;
+  }
+
+  #identitiesAt(index: number): readonly (string | null)[] {
+    return this.#identities[index] ?? [];
+  }
+
+  /** Returns 0 for an item that is identified by its id. */
+  #hashAt(index: number, members?: number): bigint {
+    if (!this.#isByIndex(index)) return 0n;
+    const text = JSON.stringify([index, this.#identitiesAt(index).slice(0, members)]);
+    return createHash('sha256').update(text).digest().readBigUInt64BE();
+  }
+}
+
+function ownId(item: unknown): Id | undefined {
+  const id = isObjectNotArray(item) ? item['id'] : undefined;
+  return typeof id === 'string' || typeof id === 'number' ? id : undefined;
+}
+
+function identityOf(item: unknown): string | null {
+  const id = isObjectNotArray(item) ? item['id'] : item;
+  return typeof id === 'string' || typeof id === 'number' || typeof id === 'bigint' ? String(id) : null;
+}
+
+function isBatch(item: unknown): item is readonly unknown[] {
+  return Array.isArray(item) && batches.has(item);
+}
+
+function membersOf(item: unknown): readonly unknown[] {
+  return isBatch(item) ? item : [item];
+}
+
+function changedError(change: string): IllegalStateError {
+  return new IllegalStateError(
+    `processWithCheckpoints: ${change} since the last run, so continuing by position would skip items. Give each item a unique id with the option idOf, or read the list in a step`,
+  );
+}
+
+/** Returns true if the data is the checkpoint of a list. */
+export function isListCheckpoint(saved: unknown): boolean {
+  return readSaved(saved).processed !== null;
+}
+
+function readSaved(saved: unknown): { start: number; processed: readonly unknown[] | null } {
+  if (!isObjectNotArray(saved)) return { start: 0, processed: null };
+  const { last_index: last, processed_ids: ids, current_index: next, processed_items: items, current } = saved;
+  const processed = Array.isArray(ids) ? ids : Array.isArray(items) ? items : null;
+  const start =
+    typeof last === 'number' ? last + 1 : typeof next === 'number' ? next : typeof current === 'number' ? current : 0;
+  return { start: processed === null ? start : Math.max(start, 0), processed: processed as readonly unknown[] | null };
+}
+
+/** Treats 1 and "1" as the same id, because some job managers store ids as strings. */
+function keyOf(id: unknown): string {
+  return String(id);
+}

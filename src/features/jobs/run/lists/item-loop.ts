@@ -1,0 +1,189 @@
+/** The loop that lists and cursors share: it starts items, stops between them, and orders the saves and progress reports. */
+import { IllegalStateError } from '../../../../errors.ts';
+import type { ValueOwner } from '../../../../protocol/values/emptied.ts';
+import { isPause, isSuspension, Pause } from '../../../../tasks/outcome/predicates.ts';
+import { errorMessage } from '../../../../util/values/error-message.ts';
+import type { Activity } from '../tree/activity.ts';
+import { ProgressThrottle } from './progress-throttle.ts';
+
+/** Stores the progress of one list or cursor. */
+export interface LoopStore {
+  clearsOnSuccess?: boolean;
+  load(): Promise<unknown>;
+  save(data: unknown): Promise<void>;
+  saveWithResults(data: unknown, results: Readonly<Record<string, string>>): Promise<void>;
+  loadResults(): Promise<Readonly<Record<string, string>>>;
+}
+
+/** The place of a list or cursor within its run. */
+export interface LoopPlace {
+  readonly checkpoint: LoopStore;
+  /** True inside an item of another loop, which reports the progress. */
+  readonly isNested: boolean;
+  readonly hasEnded: () => boolean;
+  readonly activity: Activity;
+  /** Calls `work` as a part of the loop. */
+  readonly enter: (part: Activity, work: () => Promise<void>) => Promise<void>;
+  /** Calls `work` in the block of an item, and returns the paths under which its loops and steps are stored. */
+  readonly inItem: (key: string, item: Activity, work: () => Promise<void>) => Promise<readonly string[]>;
+  readonly drop: (paths: readonly string[]) => Promise<void>;
+}
+
+type Progress = [current: number, total: number, message: string];
+
+export interface LoopPorts extends LoopPlace {
+  readonly isPauseAsked: () => Promise<boolean>;
+  readonly progress: (...progress: Progress) => Promise<void>;
+  readonly signal: AbortSignal;
+  /** The task, for warnings. */
+  readonly task: ValueOwner;
+}
+
+interface LoopOptions {
+  readonly every?: number;
+  readonly concurrency?: number;
+  readonly state?: unknown;
+}
+
+interface LoopBody<Entry> {
+  readonly process: (entry: Entry, activity: Activity) => Promise<void>;
+  readonly isPauseAsked: () => boolean | Promise<boolean>;
+  readonly paused: () => Progress;
+  /** Returns true if no item may start until a running one has ended. */
+  readonly isFull?: () => boolean;
+}
+
+export class ItemLoop {
+  readonly #ports: LoopPorts;
+  readonly #concurrency: number;
+  readonly #write: (more: object) => Promise<void>;
+  readonly #reports = new ProgressThrottle();
+  readonly #obsolete: string[] = [];
+  #saving = Promise.resolve();
+  #failedItem: object | undefined;
+
+  /** @param write - stores the current progress, with the additional fields `more`. */
+  constructor(method: string, ports: LoopPorts, options: LoopOptions, write: (more: object) => Promise<void>) {
+    const { every = 1, concurrency = 1, state } = options;
+    for (const [name, value] of Object.entries({ every, concurrency })) {
+      if (!(Number.isInteger(value) && value > 0))
+        throw new TypeError(`${method}: ${name} must be a whole number from 1, not ${String(value)}`);
+    }
+    if (concurrency > 1 && state !== undefined)
+      throw new TypeError(`${method}: state cannot be used with concurrency, because unfinished items would change it`);
+    this.#ports = ports;
+    this.#concurrency = concurrency;
+    this.#write = write;
+  }
+
+  /**
+   * Processes all entries. After an error, an abort or a pause request, it waits for the started ones that have work to
+   * do, saves and throws.
+   */
+  async run<Entry>(entries: Iterable<Entry> | AsyncGenerator<Entry>, body: LoopBody<Entry>): Promise<void> {
+    const { signal, hasEnded, activity, enter } = this.#ports;
+    const source = activity.open('source');
+    const errors: unknown[] = [];
+    let running = 0;
+    let isPaused = false as boolean;
+    let wake: (() => void) | undefined;
+    const untilFewer = async (most: number): Promise<void> => {
+      source.isBlocked = true;
+      while (errors.length === 0 && (running >= most || (running > 0 && body.isFull?.() === true)))
+        await new Promise<void>((resolve) => (wake = resolve));
+      source.isBlocked = false;
+    };
+    const start = async (entry: Entry): Promise<void> => {
+      const item = activity.open('item');
+      running += 1;
+      await body.process(entry, item).catch((error: unknown) => errors.push(error));
+      running -= 1;
+      item.close();
+      wake?.();
+    };
+    activity.onAbandon = async () => {
+      // A source that is being read waits itself, and would not return.
+      const closing = source.isBlocked && Symbol.asyncIterator in entries ? entries.return(undefined) : undefined;
+      await Promise.allSettled([closing, this.save(), this.#reports.flush()]);
+    };
+    await enter(source, async () => {
+      for await (const entry of entries) {
+        isPaused = !signal.aborted && (await body.isPauseAsked());
+        signal.throwIfAborted();
+        if (isPaused || errors.length > 0) return;
+        if (hasEnded()) throw new IllegalStateError('no further item can start: the run of the task has ended');
+        void start(entry);
+        await untilFewer(this.#concurrency);
+        if (errors.length > 0) return;
+      }
+      await untilFewer(1);
+    }).catch((error: unknown) => errors.push(error));
+    source.close();
+    activity.onAbandon = undefined;
+    await activity.drain(errors.some(isSuspension) ? 'suspended' : 'thrown', { awaitsLoops: true });
+    await (errors.some(isSuspension) ? this.#reports.flush() : this.#reports.stop());
+    if (!isPaused && errors.length === 0) return;
+    await this.save();
+    // An item can pause at a step of its own.
+    for (const error of errors) if (!isPause(error)) throw error;
+    signal.throwIfAborted();
+    await this.report(body.paused, true);
+    throw new Pause();
+  }
+
+  /**
+   * Runs one item, and returns the paths of what is stored inside it. The first failure is noted in the checkpoint.
+   * @param keep - called with the result of an item that has run to its end
+   */
+  async attempt(
+    { item, key, activity }: { readonly item: unknown; readonly key: string; readonly activity: Activity },
+    work: () => unknown,
+    keep: (result: unknown) => void,
+  ): Promise<readonly string[]> {
+    let result: unknown;
+    try {
+      const paths = await this.#ports.inItem(key, activity, async () => void (result = await work()));
+      keep(result);
+      return paths;
+    } catch (error) {
+      if (!isPause(error) && !isSuspension(error))
+        this.#failedItem ??= { failed_item: storable(item), error: errorMessage(error) };
+      throw error;
+    }
+  }
+
+  /** Deletes the loops and steps inside an item, once a save has recorded that item. */
+  dropAfterSave(paths: readonly string[]): void {
+    this.#obsolete.push(...paths);
+  }
+
+  /** Saves after all earlier saves. If one has failed, so does this one, which would count items whose results are lost. */
+  save(): Promise<void> {
+    this.#saving = this.#saving.then(async () => {
+      const obsolete = this.#obsolete.splice(0);
+      await this.#write(this.#failedItem ?? {});
+      if (obsolete.length > 0) await this.#ports.drop(obsolete);
+    });
+    return this.#saving;
+  }
+
+  async report(describe: () => Progress, isLast = false): Promise<void> {
+    const { signal, progress, isNested } = this.#ports;
+    if (isNested) return;
+    // A throttled report is made later, from a timer. The run may have been aborted by then.
+    const report = async (): Promise<void> => {
+      if (!signal.aborted) await progress(...describe());
+    };
+    await (isLast ? this.#reports.reportNow(report) : this.#reports.report(report));
+  }
+}
+
+/** Returns a JSON copy of the item, or its string form if it is too large or cannot be serialized. */
+function storable(item: unknown): unknown {
+  try {
+    const text: unknown = JSON.stringify(item); // undefined for functions and symbols
+    return typeof text === 'string' && text.length <= 65_536 ? JSON.parse(text) : String(item);
+  } catch {
+    return String(item);
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * Collects the return values of a job's items. They are saved atomically with the checkpoint, so a pause or crash loses
+ * none. Each save writes only the new results, so its cost does not grow as the job runs.
+ */
+import { BackendError } from '../../../../errors.ts';
+import { dumps, loads } from '../../../../protocol/serializers/json.ts';
+import { setOwn } from '../../../../protocol/values/own-property.ts';
+
+/** Default limit for the total size of the item results, which are eventually read as a single task result. */
+const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
+
+/** Limits the results that `processWithCheckpoints` collects. */
+export interface CollectOptions {
+  /**
+   * Maximum total size of all item results, in bytes of JSON. The job fails if it exceeds this.
+   * @defaultValue 64 MiB
+   */
+  readonly mostBytes?: number;
+}
+
+export class ItemResults {
+  readonly #maxBytes: number;
+  #bytes: number;
+  #unsaved: Record<string, string> = {};
+
+  /** @param bytes - the size of the results that earlier runs saved. */
+  constructor({ mostBytes = DEFAULT_MAX_BYTES }: CollectOptions, bytes: number) {
+    this.#maxBytes = mostBytes;
+    this.#bytes = bytes;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get isOverLimit(): boolean {
+    return this.#bytes > this.#maxBytes;
+  }
+
+  /** @throws EncodeError if the value cannot be serialized. */
+  add(key: string, value: unknown): void {
+    const text = dumps(value ?? null);
+    setOwn(this.#unsaved, key, text);
+    this.#bytes += Buffer.byteLength(text);
+  }
+
+  /** Removes and returns the unsaved results, for the checkpoint that is being written. */
+  take(): Readonly<Record<string, string>> {
+    const taken = this.#unsaved;
+    this.#unsaved = {};
+    return taken;
+  }
+
+  limitError(done: number, total: number): BackendError {
+    return new BackendError(
+      `${done} of ${total} items returned more than ${this.#maxBytes} bytes together. Return less per item, such as a reference to the ` +
+        `data, or raise the limit with { collect: { mostBytes } }. Finished items are saved, so you can then resume the job`,
+    );
+  }
+}
+
+/** Returns the results in item order. An item processed by a run without `collect` has the result null. */
+export function resultsInOrder(keys: readonly string[], saved: Readonly<Record<string, string>>): unknown[] {
+  return keys.map((key) => (Object.hasOwn(saved, key) ? loads(saved[key] ?? 'null') : null));
+}

@@ -1,0 +1,175 @@
+/**
+ * Processes a source that does not fit into memory. Its checkpoint is the cursor up to which all items are finished, and
+ * the cursors of the finished items beyond it.
+ */
+import { dumps, EncodedJson } from '../../../../protocol/serializers/json.ts';
+import { warnOnce } from '../../../../protocol/values/emptied.ts';
+import { flawsOf, nothingReadError } from './cursor-checks.ts';
+import { ItemLoop, type LoopPorts } from './item-loop.ts';
+import type { StatefulEach } from './process-items.ts';
+import { SharedState } from './shared-state.ts';
+
+const DEFAULT_EVERY = 1000;
+const SAVE_INTERVAL_MS = 1000;
+/** A round trip for each item would take longer than reading a row. */
+const PAUSE_CHECK_INTERVAL_MS = 20;
+/** Bounds the memory and the checkpoint while one slow item holds the cursor back. */
+const MAX_ITEMS_AHEAD = 1000;
+
+/** Items in a fixed order that can be read from any position, such as the rows of a table by their primary key. */
+export interface CursorSource<Item, Cursor> {
+  /** The cursor before the first item, such as 0. */
+  readonly start: Cursor;
+  /** Yields all items after the cursor, in order. It is called once in each run. */
+  readonly read: (
+    after: Cursor,
+  ) => AsyncIterable<Item> | Iterable<Item> | PromiseLike<AsyncIterable<Item> | Iterable<Item>>;
+  /** Returns an item's position, which must be serializable and differ from that of every other item. */
+  readonly cursorOf: (item: Item) => Cursor;
+}
+
+/** Options of `processWithCursor`: how often it saves the cursor, and how it runs and reports items. */
+export interface CursorOptions<Item, State = undefined> {
+  /** Number of items between checkpoints. @defaultValue 1,000 items or one second, whichever comes first */
+  readonly every?: number;
+  /** Number of items that are processed at once. It cannot be combined with `state`. @defaultValue 1 */
+  readonly concurrency?: number;
+  /** The expected number of items, for the percentage of the progress. @defaultValue 0, which means unknown */
+  readonly total?: number;
+  /** Returns the progress message for an item. @defaultValue `Processing item 3` */
+  readonly message?: (item: Item, index: number) => string;
+  /** The initial value of a JSON object or array that the callback can modify. It is saved with the cursor. */
+  readonly state?: State;
+}
+
+/** The count and the state that `processWithCursor` returns. */
+export interface CursorResult<State = undefined> {
+  /** Number of finished items, including those from earlier runs. */
+  readonly processed: number;
+  /** The option `state`, as the last item left it. */
+  readonly state: State;
+}
+
+interface Saved {
+  readonly cursor?: unknown;
+  readonly processed?: number;
+  readonly state?: unknown;
+  /** A cursor that two items had. A later run must fail too, because it would read past the second item. */
+  readonly duplicate?: string | null;
+  /** The encoded cursors of the finished items behind an unfinished one. */
+  readonly ahead?: readonly string[];
+  /** The class of a cursor that is stored as another type. Null once the source has ended. */
+  readonly changed_type?: string | null;
+}
+
+interface Entry<Item> {
+  readonly item: Item;
+  readonly index: number;
+  readonly cursor: string;
+}
+
+export async function processCursor<Item, Cursor, State>(
+  ports: LoopPorts,
+  source: CursorSource<Item, Cursor>,
+  each: StatefulEach<Item, unknown, State>,
+  options: CursorOptions<Item, State> = {},
+): Promise<CursorResult<State>> {
+  const { every, total = 0, message = (_item: Item, index: number) => `Processing item ${index + 1}` } = options;
+  const loop = new ItemLoop('processWithCursor', ports, options, write);
+  checkArguments(source, options);
+  const saved = ((await ports.checkpoint.load()) ?? {}) as Saved;
+  const state = options.state === undefined ? null : new SharedState<State>(saved.state ?? options.state);
+  let { cursor, processed = 0, duplicate = null, changed_type: changedType = null } = saved;
+  if (duplicate !== null) throw duplicateError(duplicate);
+  /** The cursors of the finished items behind an unfinished one, by index. */
+  const ahead = new Map<number, string>();
+  /** The same from earlier runs, until this run has read those items. */
+  const skipped = new Set(saved.ahead);
+  let unsaved = { count: 0, since: performance.now() };
+  let checkedAt = -Infinity;
+
+  function write(more: object): Promise<void> {
+    const finished = [...ahead.values(), ...skipped];
+    return ports.checkpoint.save({
+      cursor,
+      processed,
+      state: state?.snapshot,
+      duplicate,
+      ...(finished.length === 0 ? {} : { ahead: finished }),
+      ...(changedType === null ? {} : { changed_type: changedType }),
+      ...more,
+    });
+  }
+
+  async function* entries(): AsyncGenerator<Entry<Item>> {
+    let index = processed;
+    let previous: string | undefined;
+    for await (const item of await source.read(resumePoint(source, saved))) {
+      const own = source.cursorOf(item);
+      const text = dumps(own);
+      if (text === 'null') throw new TypeError(`processWithCursor: cursorOf returned nothing for item ${index + 1}`);
+      if (text === previous) throw duplicateError((duplicate = text));
+      if (previous === undefined) {
+        const flaws = flawsOf(own, text);
+        changedType = flaws.changedType;
+        for (const warning of flaws.warnings) warnOnce(ports.task, warning);
+      }
+      previous = text;
+      yield { item, index: index++, cursor: text };
+    }
+    // Sources such as `readline` end quietly when their signal aborts.
+    ports.signal.throwIfAborted();
+    if (previous === undefined && changedType !== null && cursor !== undefined) throw nothingReadError(changedType);
+  }
+
+  await loop.run(entries(), {
+    isFull: () => ahead.size >= MAX_ITEMS_AHEAD,
+    paused: () => [processed, total, `Paused after ${processed}`],
+    isPauseAsked: () =>
+      performance.now() - checkedAt >= PAUSE_CHECK_INTERVAL_MS &&
+      ports.isPauseAsked().finally(() => (checkedAt = performance.now())),
+    process: async ({ item, index, cursor: own }, activity) => {
+      if (!skipped.delete(own)) {
+        const work = (): unknown => each(item, index, state?.value as State);
+        loop.dropAfterSave(await loop.attempt({ item, key: own, activity }, work, () => state?.takeSnapshot()));
+      }
+      ahead.set(index, own);
+      for (let next = ahead.get(processed); next !== undefined; next = ahead.get(processed)) {
+        ahead.delete(processed++);
+        cursor = new EncodedJson(next);
+      }
+      const at = performance.now();
+      if ((unsaved.count += 1) >= (every ?? (at - unsaved.since >= SAVE_INTERVAL_MS ? 1 : DEFAULT_EVERY))) {
+        unsaved = { count: 0, since: at };
+        await loop.save();
+      }
+      await loop.report(() => [processed, total, message(item, index)]);
+    },
+  });
+  changedType = null;
+  await loop.save();
+  await loop.report(() => [processed, total, `Processed ${processed}`], true);
+  return { processed, ...(state === null ? {} : { state: state.value }) } as CursorResult<State>;
+}
+
+function resumePoint<Item, Cursor>({ start }: CursorSource<Item, Cursor>, { cursor }: Saved): Cursor {
+  // JSON reads a small bigint back as a number.
+  return (typeof start === 'bigint' && typeof cursor === 'number' ? BigInt(cursor) : (cursor ?? start)) as Cursor;
+}
+
+function checkArguments(source: { read?: unknown; cursorOf?: unknown } | undefined, options: object): void {
+  if (typeof source?.read !== 'function' || typeof source.cursorOf !== 'function')
+    throw new TypeError(
+      'processWithCursor needs a source: { start, read: (after) => items, cursorOf: (item) => cursor }',
+    );
+  if (Reflect.get(options, 'collect') !== undefined)
+    throw new TypeError(
+      'processWithCursor: collect would keep all results in memory. Store them yourself, or use state',
+    );
+}
+
+function duplicateError(cursor: string): TypeError {
+  return new TypeError(
+    `processWithCursor: two items have the cursor ${cursor}, so a resume could skip one. Make cursorOf unique, for example with the row's id, and restart the job`,
+  );
+}

@@ -1,0 +1,194 @@
+/**
+ * Processes a list so that the work can resume between any two items after a pause, cancellation, timeout, shutdown or
+ * crash.
+ * Counterpart: process_with_checkpoints of the Python job managers. Both of their checkpoint formats are read
+ * (last_index, processed_ids, total_items; or current_index, processed_items), and the first is written.
+ *
+ * A checkpoint only lists finished items, so a crash repeats at most the items since the last save (`every`).
+ */
+import { IllegalStateError } from '../../../../errors.ts';
+import { warnIfEmptied } from '../../../../protocol/values/emptied.ts';
+import { isObjectNotArray } from '../../../../util/values/objects.ts';
+import { DoneItems, markBatch } from './done-items.ts';
+import { ItemResults, resultsInOrder, type CollectOptions } from './item-results.ts';
+import { ItemLoop, type LoopPorts } from './item-loop.ts';
+import { SharedState } from './shared-state.ts';
+
+/** Options of `processWithCheckpoints`: how often it saves a checkpoint, and how it identifies and reports items. */
+export interface ProcessOptions<Item> {
+  /**
+   * Number of items between checkpoints. A checkpoint is also saved on completion, pause and failure.
+   *
+   * @defaultValue 10 for a list of 200 to 10,000 items, 5% of a shorter list, and 0.1% of a longer one
+   */
+  readonly every?: number;
+  /** Number of items that are processed at once. It cannot be combined with `state`. @defaultValue 1 */
+  readonly concurrency?: number;
+  /** Returns the id that identifies an item in the checkpoint. @defaultValue the item's `id`, or else its index */
+  readonly idOf?: (item: Item, index: number) => string | number;
+  /** Returns the progress message for an item. @defaultValue `Processing item 3 of 10` */
+  readonly message?: (item: Item, index: number, total: number) => string;
+}
+
+/** Options of `processWithCheckpoints` with a value, such as a running total, that survives pauses and retries. */
+export interface StatefulOptions<Item, State> extends ProcessOptions<Item> {
+  /**
+   * The initial value of a JSON object or array that the callback can modify. Each checkpoint stores it as it was after
+   * the last finished item.
+   */
+  readonly state?: State;
+}
+
+/** Options of `processWithCheckpoints` that make it return each item's result. */
+export interface CollectingOptions<Item, State> extends StatefulOptions<Item, State> {
+  /** Collects the return values of all items, including those from earlier runs, in `results`. */
+  readonly collect: true | CollectOptions;
+}
+
+/** The counts that `processWithCheckpoints` returns. */
+export interface ProcessResult {
+  /** Number of finished items, including those from earlier runs. */
+  readonly processed: number;
+  /** Number of items in the list. */
+  readonly total: number;
+}
+
+/** The result of `processWithCheckpoints` with the option `state`. */
+export interface StatefulResult<State> extends ProcessResult {
+  /** The state after the last item. Set only if the `state` option was given. */
+  readonly state?: State;
+}
+
+/** The result of `processWithCheckpoints` with the option `collect`. */
+export interface CollectedResult<Result, State = unknown> extends StatefulResult<State> {
+  /** The results in item order. An item processed by a run without `collect` has the result null. */
+  readonly results: readonly Result[];
+}
+
+/** The callback that processes one item. */
+export type Each<Item> = (item: Item, index: number) => unknown;
+
+/** A callback that processes one item and also receives the shared state. */
+export type StatefulEach<Item, Result, State> = (
+  item: Item,
+  index: number,
+  state: State,
+) => Result | PromiseLike<Result>;
+
+export async function processItems<Item, State>(
+  ports: LoopPorts,
+  items: Iterable<Item>,
+  each: StatefulEach<Item, unknown, State>,
+  options: StatefulOptions<Item, State> & Partial<CollectingOptions<Item, State>> = {},
+): Promise<StatefulResult<State> & Partial<CollectedResult<unknown, State>>> {
+  const { checkpoint } = ports;
+  const { every, idOf, message = describe, collect } = options;
+  const loop = new ItemLoop('processWithCheckpoints', ports, options, write);
+  if (!(Symbol.iterator in Object(items)))
+    throw new TypeError('processWithCheckpoints needs a list. For an async iterable, use processWithCursor');
+  const all = Array.isArray(items) ? (items as readonly Item[]) : [...items];
+  const total = all.length;
+  const saved = await checkpoint.load();
+  const done = new DoneItems(saved, all, idOf);
+  const earlier = isObjectNotArray(saved) && !done.startsOver ? saved : {};
+  const results = collect === undefined ? null : new ItemResults(collect === true ? {} : collect, bytesIn(earlier));
+  const state = options.state === undefined ? null : new SharedState<State>(earlier['state'] ?? options.state);
+  // By default, save a checkpoint every 10 items, but at most about 1,000 times in total. Each checkpoint rewrites the
+  // ids of all finished items, so frequent saves would be slow for a very long list.
+  const schedule = new CheckpointSchedule(
+    every ?? Math.max(10, Math.ceil(total / 1000)),
+    every !== undefined,
+    done.size,
+  );
+  async function write(more: object): Promise<void> {
+    const data = {
+      ...done.toData(total),
+      ...(state === null ? {} : { state: state.snapshot }),
+      ...(results === null ? {} : { results_bytes: results.bytes }),
+      ...more,
+    };
+    await (results === null ? checkpoint.save(data) : checkpoint.saveWithResults(data, results.take()));
+  }
+  await loop.run(done.remaining(), {
+    isPauseAsked: ports.isPauseAsked,
+    paused: () => [done.size, total, `Paused after ${done.size} of ${total}`],
+    process: async (index, activity) => {
+      const item = all[index] as Item;
+      const inner = await loop.attempt(
+        { item, key: done.pathAt(index), activity },
+        () => each(item, index, state?.value as State),
+        (result) => {
+          if (results !== null)
+            warnIfEmptied(ports.task, 'the result of an item', () => results.add(done.keyAt(index), result));
+          state?.takeSnapshot();
+        },
+      );
+      done.add(index);
+      loop.dropAfterSave(inner);
+      if (results?.isOverLimit === true) throw results.limitError(done.size, total);
+      if (done.size < total && schedule.isDue(done.size, total)) await loop.save();
+      await loop.report(() => [done.size, total, message(item, index, total)], done.size === total);
+    },
+  });
+  if (done.size < total)
+    throw new IllegalStateError(
+      'processWithCheckpoints: items were removed from the list while it was processed, so others were skipped. Pass a copy of the list',
+    );
+  // All items are done, but do not delete the checkpoint yet: if the worker crashed before storing the task's result,
+  // the next run would repeat every item. Save it instead; `clearsOnSuccess` makes the worker delete it after the
+  // result is stored.
+  if (total > 0) await loop.save();
+  checkpoint.clearsOnSuccess = true;
+  return {
+    processed: done.size,
+    total,
+    ...(state === null ? {} : { state: state.value }),
+    ...(results === null ? {} : { results: resultsInOrder(done.keys(), await checkpoint.loadResults()) }),
+  };
+}
+
+function bytesIn({ results_bytes: bytes }: Readonly<Record<string, unknown>>): number {
+  return typeof bytes === 'number' ? bytes : 0;
+}
+
+/** Decides when a checkpoint is due: every `every` steps, and also every 5% of the total unless `isExact` is set. */
+export class CheckpointSchedule {
+  readonly #every: number;
+  readonly #isExact: boolean;
+  #savedAt: number;
+
+  constructor(every: number, isExact = false, savedAt = 0) {
+    this.#every = every;
+    this.#isExact = isExact;
+    this.#savedAt = savedAt;
+  }
+
+  isDue(current: number, total: number): boolean {
+    const steps = current - this.#savedAt;
+    const isDue = steps >= this.#every || (!this.#isExact && steps > 0 && total > 0 && steps >= total * 0.05);
+    if (isDue || steps < 0) this.#savedAt = current;
+    return isDue;
+  }
+}
+
+function describe(_item: unknown, index: number, total: number): string {
+  return `Processing item ${index + 1} of ${total}`;
+}
+
+/**
+ * Splits items into arrays of up to `size`, for work that is cheaper in batches:
+ * `processWithCheckpoints(inBatches(rows, 50), ...)`.
+ */
+export function inBatches<Item>(items: Iterable<Item>, size: number): Item[][] {
+  if (!(Number.isInteger(size) && size > 0)) throw new TypeError(`inBatches: the size must be a whole number from 1`);
+  const batches: Item[][] = [];
+  let batch: Item[] = [];
+  for (const item of items) {
+    batch.push(item);
+    if (batch.length < size) continue;
+    batches.push(batch);
+    batch = [];
+  }
+  if (batch.length > 0) batches.push(batch);
+  return batches.map(markBatch);
+}

@@ -1,0 +1,55 @@
+/** Derives the record that shows a step with its job. */
+import { isInterruption } from '../../../../protocol/origin.ts';
+import { describeReason, isPause, isRetry } from '../../../../tasks/outcome/predicates.ts';
+import { cutText } from '../../../../util/values/cut-text.ts';
+import type { OpenWaitNote, StepRecord } from '../../store/journal-fields.ts';
+import type { Journal } from '../journal/journal.ts';
+import type { Block } from '../tree/block.ts';
+import type { Work } from './step-work.ts';
+
+const MAX_ERROR_CHARACTERS = 1000;
+
+export interface StepPlace {
+  readonly name: string;
+  readonly work: Work;
+  readonly parent: Block;
+}
+
+/** Returns the record of a step that starts, and its wait. That is open if it has lasted since an earlier run. */
+export function startRecord(
+  journal: Journal,
+  { name, work, parent }: StepPlace,
+  hasOpenCall: boolean,
+): {
+  step: StepRecord & { startedAt: string };
+  wait: OpenWaitNote | undefined;
+  isOpen: boolean;
+} {
+  const earlier = journal.stepOf(name);
+  const stored = journal.notes('wait').get(name);
+  const open = stored?.kind === work.kind ? stored : undefined;
+  const wait: OpenWaitNote | undefined =
+    work.kind === 'step' ? undefined : (open ?? { kind: work.kind, sinceMs: Date.now(), untilMs: work.untilMs });
+  const continues = open !== undefined || earlier?.isSuspended === true || hasOpenCall;
+  const around = parent.nearest('step');
+  const step = {
+    name,
+    state: 'running',
+    attempts: Math.max(1, (earlier?.attempts ?? 0) + (continues ? 0 : 1)),
+    duration: null,
+    error: null,
+    startedAt: (continues ? earlier?.startedAt : undefined) ?? new Date(wait?.sinceMs ?? Date.now()).toISOString(),
+    ...(continues && earlier?.taskId !== undefined && { taskId: earlier.taskId }),
+    ...(wait !== undefined && { kind: wait.kind }),
+    ...(wait?.untilMs != null && { until: new Date(wait.untilMs).toISOString() }),
+    ...(around !== undefined && { parent: around.activity.name }),
+  } as const;
+  return { step, wait, isOpen: open !== undefined };
+}
+
+/** Returns the state and the error of a step that has thrown. */
+export function endOf(error: unknown): [state: StepRecord['state'], error?: string] {
+  if (isPause(error)) return ['paused'];
+  if (isRetry(error) && isInterruption(error.plan)) return ['interrupted'];
+  return ['failed', cutText(describeReason(isRetry(error) ? (error.exc ?? error) : error), MAX_ERROR_CHARACTERS)];
+}

@@ -1,0 +1,79 @@
+/** The kinds of work of a step. These functions check the arguments of `task.step`, `task.call`, `task.sleep` and `task.waitFor`. */
+import { types } from 'node:util';
+import type { AnySignature } from '../../../../canvas/signature.ts';
+import { IllegalStateError } from '../../../../errors.ts';
+import type { TaskContext } from '../../../../tasks/context/context.ts';
+import { isObjectNotArray } from '../../../../util/values/objects.ts';
+import { checkValueName } from '../../store/job-values.ts';
+import type { CallStep } from '../waits/child-calls.ts';
+
+/** Options of `task.call` and `task.waitFor`. */
+export interface WaitOptions {
+  /** Seconds from the step's first start after which it throws TimeoutError. @defaultValue no limit */
+  readonly timeout?: number | undefined;
+}
+
+/** `untilMs` counts only at the first start. Later runs use the stored time. */
+export type Work =
+  | { readonly kind: 'step'; readonly run: () => unknown }
+  | ({ readonly kind: 'call'; readonly untilMs: number | null } & CallStep)
+  | { readonly kind: 'sleep' | 'value'; readonly untilMs: number | null };
+
+/** The last moment of the year 9999, beyond which Python cannot read an ETA. */
+const MAX_TIME_MS = Date.UTC(9999, 11, 31);
+
+export function stepWork(name: string, work: unknown): Work {
+  checkName(name, 'task.step(name, () => ...)');
+  if (typeof work === 'function') return { kind: 'step', run: work as () => unknown };
+  if (isSignature(work)) return { kind: 'call', name, signature: work, untilMs: null, throwsSnooze: true };
+  throw new TypeError(`step "${name}" needs a function or a signature: task.step(name, () => ...)`);
+}
+
+export function callWork(name: string, signature: unknown, options: unknown): Work {
+  checkName(name, 'task.call(name, signature)');
+  if (!isSignature(signature))
+    throw new TypeError(
+      `step "${name}" needs a signature, such as add.s(2, 2) or app.signature('tasks.add', { args })`,
+    );
+  return { kind: 'call', name, signature, untilMs: timeoutOf(name, options), throwsSnooze: false };
+}
+
+export function sleepWork(name: string, time: unknown): Work {
+  checkName(name, 'task.sleep(name, seconds)');
+  const untilMs = types.isDate(time) ? time.getTime() : typeof time === 'number' ? Date.now() + time * 1000 : NaN;
+  if (!(untilMs <= MAX_TIME_MS))
+    throw new TypeError(`step "${name}" needs a number of seconds or a Date, which must end before the year 10000`);
+  return { kind: 'sleep', untilMs: Math.ceil(Math.max(0, untilMs)) };
+}
+
+export function valueWork(task: TaskContext, name: string, options: unknown): Work {
+  checkName(name, 'task.waitFor(name)');
+  checkValueName(name);
+  const { isEager, calledDirectly } = task.request;
+  if (!task.job.isJob)
+    throw new IllegalStateError(
+      `step "${name}" waits for a value, which only a job can receive. Set the option job: true`,
+    );
+  if ((isEager || calledDirectly) && !task.isCapturing)
+    throw new IllegalStateError(
+      `step "${name}" waits for a value, which cannot reach a task that runs without a worker. In a test, pass it in the option steps of runTask`,
+    );
+  return { kind: 'value', untilMs: timeoutOf(name, options) };
+}
+
+/** Does not use `instanceof`, because node_modules may contain two copies of celeriac. */
+export function isSignature(value: unknown): value is AnySignature {
+  return typeof value === 'object' && value !== null && 'subtaskType' in value && 'applyAsync' in value;
+}
+
+function checkName(name: unknown, usage: string): void {
+  if (typeof name !== 'string' || name === '') throw new TypeError(`a step needs a name: ${usage}`);
+}
+
+function timeoutOf(name: string, options: unknown = {}): number | null {
+  const { timeout = Infinity, ...unknown } = isObjectNotArray(options) ? options : { timeout: NaN };
+  if (typeof timeout !== 'number' || Number.isNaN(timeout) || Object.keys(unknown).length > 0)
+    throw new TypeError(`step "${name}" has only the option timeout, in seconds: { timeout: 60 }`);
+  const untilMs = Math.ceil(Date.now() + Math.max(0, timeout) * 1000);
+  return untilMs > MAX_TIME_MS ? null : untilMs;
+}

@@ -1,0 +1,241 @@
+/**
+ * Starts the steps, lists and cursors of one run, and ends that run. A loop's place in the journal is its order within its
+ * block (block.ts). A later run skips finished steps and items, so one counter for the whole run would hand a list the
+ * progress of another.
+ */
+import { IllegalStateError } from '../../../../errors.ts';
+import { cutReason, untilCut } from '../../../../tasks/context/cut.ts';
+import { isInHook, isLate } from '../../../../tasks/context/write-guard.ts';
+import { describeReason, isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
+import type { Activity } from '../tree/activity.ts';
+import { Block, isSoftLimit } from '../tree/block.ts';
+import type { LoopPlace, LoopStore } from '../lists/item-loop.ts';
+import { OpenWaits } from '../waits/open-waits.ts';
+import { endingOf } from './run-ending.ts';
+import { decodeResult } from '../outcomes/step-result.ts';
+import { duplicateError, interrupting, rethrow } from './refusals.ts';
+import { StepRunner, type StepRunnerPorts } from './step-runner.ts';
+import type { Work } from './step-work.ts';
+
+export interface StepPorts extends StepRunnerPorts {
+  /** Stores the first list outside a step, in the form that Python and earlier releases read. */
+  readonly checkpoint: LoopStore;
+  /** Called if the handler goes on after it was cut off, with the idle time that would have sufficed. */
+  readonly onLate: (idleMs: number) => void;
+}
+
+/** The latest start of a step in this run. */
+interface Start {
+  readonly parent: Block;
+  hasThrown: boolean;
+}
+
+export class Steps {
+  readonly #ports: StepPorts;
+  readonly #root: Block;
+  readonly #waits: OpenWaits;
+  readonly #runner: StepRunner;
+  readonly #starts = new Map<string, Start>();
+  /** The waits that have failed before the handler awaited them. */
+  readonly #unseenFailures = new Map<Activity, unknown>();
+  #hasThrown = false;
+  #hasWarned = false;
+
+  constructor(ports: StepPorts) {
+    const { task, journal, onLate } = (this.#ports = ports);
+    const onCut = (snooze: unknown): void => this.#root.interrupt(snooze);
+    const waits = (this.#waits = new OpenWaits({ task, idleMs: () => journal.idleMs, onCut, onLate }));
+    this.#runner = new StepRunner(ports, waits);
+    this.#root = new Block(
+      {
+        signal: task.signal,
+        onEarlyReturn: (step) => this.#warnOfReturn(step),
+        stopIfCutOff: () => waits.stopIfCutOff(),
+        isCutOff: () => cutReason(task) !== undefined && !isInHook(task),
+      },
+      waits.root,
+    );
+  }
+
+  /** True if the caller is inside a step or an item. */
+  get isNested(): boolean {
+    return this.#root.caller.block !== this.#root;
+  }
+
+  /** True if a list uses the checkpoint. */
+  get hasList(): boolean {
+    return this.#root.loops.list.length > 0;
+  }
+
+  /** Records a pause, snooze or retry in the caller's block. */
+  interrupt(reason: unknown): void {
+    this.#root.caller.block.interrupt(reason);
+  }
+
+  /** @param describe - checks the arguments, and returns what the step does */
+  step<Result>(name: string, describe: () => Work): Promise<Result> {
+    const stopped = this.#waits.stopIfCutOff();
+    if (stopped !== undefined) return stopped;
+    let work: Work;
+    try {
+      work = describe();
+    } catch (error) {
+      return Promise.reject(error instanceof Error ? error : new Error(String(error)));
+    }
+    const { block: parent, activity: outer } = this.#root.caller;
+    const activity = outer.open(work.kind, name);
+    const step = activity.track(this.#start(name, work, parent, activity) as Promise<Result>);
+    if (work.kind === 'step') return step;
+    // Handlers start a call early and await it later. Its error must not end the process in between.
+    void Promise.prototype.then.call(step, undefined, (error: unknown) => {
+      if (!activity.isAwaited) this.#unseenFailures.set(activity, error);
+    });
+    return step;
+  }
+
+  loop<Result>(kind: 'list' | 'cursor', run: (place: LoopPlace) => Promise<Result>): Promise<Result> {
+    const stopped = this.#waits.stopIfCutOff();
+    if (stopped !== undefined) return stopped;
+    const { journal, checkpoint, task } = this.#ports;
+    const { block: parent, activity: outer } = this.#root.caller;
+    const siblings = parent.loops[kind];
+    const isFirstList = parent === this.#root && kind === 'list' && siblings.length === 0;
+    const path = `${parent.path}/${kind}${siblings.length}`;
+    siblings.push(path);
+    const interruption = this.#interruptionOf(parent);
+    if (interruption !== undefined) return rethrow(interruption);
+    const activity = outer.open('loop');
+    const place: LoopPlace = {
+      checkpoint: isFirstList ? checkpoint : journal.loop(path),
+      isNested: parent.nearest('item') !== undefined,
+      hasEnded: () => this.#hasEnded(parent),
+      activity,
+      enter: (part, work) => parent.enter(part, work),
+      drop: (paths) => journal.drop(paths),
+      inItem: async (key, itemActivity, work) => {
+        const item = parent.open('item', `${path}/${JSON.stringify(key)}`, itemActivity);
+        await item.run(work);
+        // `runTask` returns the results of all steps.
+        return journal.hasStepsIn(item.path) && !task.isCapturing ? [...item.loopPaths, item.path] : item.loopPaths;
+      },
+    };
+    return activity.track(
+      run(place).catch((error: unknown) => {
+        parent.noteThrown(error);
+        throw error;
+      }),
+    );
+  }
+
+  /** Rejects if the handler has returned although its run is unfinished. */
+  async afterReturn(): Promise<void> {
+    const { task, journal } = this.#ports;
+    const { activity } = this.#root;
+    if (activity.hasChildren) await untilCut(task, () => this.#root.awaitSteps());
+    const interruption = this.#interruptionOfRun();
+    if (interruption !== undefined) throw interruption as unknown;
+    this.#waits.close();
+    const caught = this.#root.interruption;
+    if (caught !== undefined && this.#isUsed)
+      this.#warn(`the handler caught "${describeReason(caught)}", and succeeds with unfinished steps or items`);
+    else if (activity.hasChildren) this.#warn('the handler returned while a list or cursor was running, which stops');
+    for (const [{ name, isAwaited }, error] of this.#unseenFailures)
+      if (!isAwaited) task.logger.warn(`step "${name}" has failed, but was never awaited`, { error });
+    for (const name of journal.values.keys())
+      if (!this.#starts.has(name) && journal.stepOf(name)?.state !== 'completed' && !journal.results.has(name))
+        task.log.warn(`the job has received the value "${name}", but has never waited for it`);
+  }
+
+  /** Returns the error that ends the run (run-ending.ts), once nothing of the run can overlap the next one. */
+  async afterThrow(thrown: unknown): Promise<unknown> {
+    const { signal, logger } = this.#ports.task;
+    const isStopped = (): boolean => signal.aborted && !isSoftLimit(signal.reason);
+    const end = { thrown, interruption: this.#interruptionOfRun(), hasSteps: this.#isUsed, isStopped: isStopped() };
+    const { error, ignoresThrown, awaitsLoops } = endingOf(end);
+    if (ignoresThrown)
+      this.#warn(
+        `"${describeReason(thrown)}" is ignored, because the run was interrupted: ${(error as Error).message}`,
+      );
+    this.#hasThrown = true;
+    this.#waits.stopSuspending();
+    await this.#root.activity.drain(isSuspension(error) ? 'suspended' : 'thrown', { awaitsLoops });
+    await this.#runner.forget(endingOf({ ...end, isStopped: isStopped() }).forgets).catch((cause: unknown) => {
+      logger.warn('the next run may throw the errors of failed steps again', { error: cause });
+    });
+    this.#waits.close();
+    return isSuspension(error) ? this.#waits.snooze() : error;
+  }
+
+  async #start(name: string, work: Work, parent: Block, activity: Activity): Promise<unknown> {
+    const earlier = this.#starts.get(name);
+    if (earlier !== undefined && !mayStartAgain(earlier, parent)) {
+      await this.#reserveName(name, earlier.parent, parent);
+      throw interrupting(parent, duplicateError(name));
+    }
+    if (this.#hasEnded(parent)) throw new IllegalStateError(`step "${name}" cannot start: its run has ended`);
+    const start: Start = { parent, hasThrown: false };
+    this.#starts.set(name, start);
+    try {
+      const interruption = this.#interruptionOf(parent);
+      return decodeResult(await this.#runner.resultOf({ name, work, parent, activity, interruption }));
+    } catch (error) {
+      start.hasThrown = true;
+      parent.noteThrown(error);
+      throw error;
+    }
+  }
+
+  /** The next run may skip the step or item that used the name first. The second use must not get its result then. */
+  async #reserveName(name: string, first: Block, second: Block): Promise<void> {
+    const { journal } = this.#ports;
+    if (first.path === second.path) return;
+    await journal.load();
+    if (!journal.notes('owner').has(name)) await journal.saveNote('owner', name, first.path);
+  }
+
+  get #isUsed(): boolean {
+    return this.#starts.size > 0 || this.#root.loopPaths.length > 0;
+  }
+
+  #interruptionOfRun(): unknown {
+    const { signal } = this.#ports.task;
+    const isCutShort = this.#isUsed && signal.aborted && !isSoftLimit(signal.reason);
+    return this.#interruptionOf(this.#root) ?? (isCutShort ? (signal.reason as unknown) : undefined);
+  }
+
+  /**
+   * Returns the interruption that keeps a block from finishing. As in released programs, the handler itself may catch its
+   * soft time limit, its pause if it has only lists, and its retry if it is a plain task without steps.
+   */
+  #interruptionOf(block: Block): unknown {
+    const { interruption, loops } = block;
+    if (block !== this.#root) return interruption;
+    if (isInHook(this.#ports.task)) return undefined;
+    const hasOnlyLists = this.#starts.size === 0 && loops.cursor.length === 0 && loops.list.length > 0;
+    const isPlainRetry = isRetry(interruption) && !this.#isUsed && !this.#ports.task.job.isJob;
+    return isSoftLimit(interruption) || (isPause(interruption) && hasOnlyLists) || isPlainRetry
+      ? undefined
+      : interruption;
+  }
+
+  #hasEnded(block: Block): boolean {
+    const { task } = this.#ports;
+    return isLate(task) || block.isAbandoned || (this.#hasThrown && block === this.#root && !isInHook(task));
+  }
+
+  #warnOfReturn({ kind, name }: Activity): void {
+    const isAwaited = kind === 'step' || kind === 'call';
+    this.#warn(`code returned while step "${name}" was running, and ${isAwaited ? 'waits for it' : 'ends its wait'}`);
+  }
+
+  /** Warns at most once in a run, which may have a million steps. */
+  #warn(message: string): void {
+    if (!this.#hasWarned) this.#ports.task.logger.warn(message);
+    this.#hasWarned = true;
+  }
+}
+
+/** A step may start again in the same place, after it or a step around it has thrown. */
+function mayStartAgain({ parent, hasThrown }: Start, block: Block): boolean {
+  return parent.path === block.path && (hasThrown || (parent !== block && parent.isAbandoned));
+}

@@ -1,0 +1,194 @@
+/**
+ * The tree of what a run is doing: its handler, steps, loops, items and waits. It tells when only waits are left. It cannot
+ * see plain asynchronous code, so a node counts as waiting as soon as the nodes below it do.
+ */
+import type { WaitingStep } from '../../../../protocol/waits.ts';
+import { deferred, type Deferred } from '../../../../util/async/deferred.ts';
+
+/** `source` is the part of a loop that reads its items. */
+export type ActivityKind = 'handler' | 'step' | 'loop' | 'source' | 'item' | WaitingStep['kind'];
+
+/** `neutral`: it has no work to do, but the code around it does not wait for it. */
+type State = 'busy' | 'waiting' | 'neutral';
+
+/** Why a node will never end: its run is suspended, or the code around it has returned or thrown. */
+export type AbandonReason = 'suspended' | 'returned' | 'thrown';
+
+interface Tree {
+  readonly onChange: () => void;
+  nextChange?: Deferred<void> | undefined;
+}
+
+export class Activity {
+  readonly kind: ActivityKind;
+  /** The name of a step. */
+  readonly name: string;
+  /** Releases or saves what the node has, because it will never end. */
+  onAbandon: ((reason: AbandonReason) => unknown) | undefined;
+  readonly #tree: Tree;
+  readonly #children = new Set<Activity>();
+  #parent: Activity | undefined;
+  #isOpen = true;
+  #isBlocked = false;
+  #isAwaited = true;
+  /** True if a step beside this one has ended since it started, so it may have lost a race. */
+  #hasLostRace = false;
+  #awaitsAll = false;
+
+  private constructor(kind: ActivityKind, name: string, tree: Tree, parent?: Activity) {
+    this.kind = kind;
+    this.name = name;
+    this.#tree = tree;
+    this.#parent = parent;
+  }
+
+  static root(onChange: () => void): Activity {
+    return new Activity('handler', '', { onChange });
+  }
+
+  get isAwaited(): boolean {
+    return this.#isAwaited;
+  }
+
+  get hasChildren(): boolean {
+    return this.#children.size > 0;
+  }
+
+  /** True if only waits are left below this node, and its code awaits at least one. */
+  get isWaiting(): boolean {
+    return this.#state === 'waiting';
+  }
+
+  /** True for a wait that has nothing left to do but wait, and for a source that is not being read. */
+  get isBlocked(): boolean {
+    return this.#isBlocked;
+  }
+
+  set isBlocked(isBlocked: boolean) {
+    this.#isBlocked = isBlocked;
+    this.#changed();
+  }
+
+  /** Adds a node. Code can outlive its step, and its nodes then belong to the nearest one that is still open. */
+  open(kind: ActivityKind, name = ''): Activity {
+    if (!this.#isOpen && this.#parent !== undefined) return this.#parent.open(kind, name);
+    const child = new Activity(kind, name, this.#tree, this);
+    this.#children.add(child);
+    this.#changed();
+    return child;
+  }
+
+  close(): void {
+    const parent = this.#parent;
+    if (!this.#isOpen || parent === undefined) return;
+    this.#isOpen = false;
+    parent.#children.delete(this);
+    for (const child of this.#children) {
+      child.#parent = parent;
+      parent.#children.add(child);
+    }
+    if (parent.#children.size <= MAX_RACE_SIZE) for (const other of parent.#children) other.#hasLostRace = true;
+    this.#changed();
+  }
+
+  /** Closes the node when `running` settles. Returns the promise for the handler, which notices when it is awaited. */
+  track<Result>(running: Promise<Result>): Promise<Result> {
+    this.#isAwaited = false;
+    const tracked = new Observed<Result>((resolve, reject) => {
+      const close = (): void => this.close();
+      running.then(close, close);
+      running.then(resolve, reject);
+    });
+    tracked.onAwaited = () => {
+      this.#isAwaited = true;
+      this.#changed();
+    };
+    return tracked;
+  }
+
+  /**
+   * Call this when the node's code has returned. It waits for the steps that are still running, since they may yet be
+   * interrupted. It abandons sleeps and waits for values, which have no effect of their own.
+   *
+   * @param onForgotten - called for a step that the code seems to have forgotten to await
+   */
+  async awaitStepsAfterReturn(onForgotten: (step: Activity) => void): Promise<void> {
+    const steps = (): Activity[] => [...this.#children].filter(({ kind }) => kind !== 'loop');
+    const isIdle = ({ kind, isBlocked }: Activity): boolean => isBlocked && kind !== 'call';
+    const mayBeLoser = (step: Activity): boolean => step.kind !== 'step' && step.#isAwaited && step.#hasLostRace;
+    const forgotten = steps().find((step) => !mayBeLoser(step));
+    if (forgotten !== undefined) onForgotten(forgotten);
+    this.#awaitsAll = true;
+    this.#changed();
+    await this.#until(() => steps().every(isIdle));
+    await Promise.all(steps().map((step) => step.#abandon('returned')));
+  }
+
+  /** Waits until the nodes below this one have ended or only wait, and abandons the latter. */
+  async drain(reason: AbandonReason, { awaitsLoops }: { readonly awaitsLoops: boolean }): Promise<void> {
+    await this.#until(() => !this.#hasWork(awaitsLoops));
+    const idle = [...this.#children].filter((child) => child.#state !== 'busy');
+    await Promise.all(idle.map((child) => child.#abandon(reason)));
+  }
+
+  get #state(): State {
+    if (this.#isBlocked) return this.kind === 'source' ? 'neutral' : 'waiting';
+    let state: State = 'busy';
+    for (const child of this.#children) {
+      const ofChild = child.#state;
+      if (ofChild === 'busy') return 'busy';
+      if (ofChild === 'waiting' && (child.#isAwaited || this.#awaitsAll)) state = 'waiting';
+    }
+    return state;
+  }
+
+  #hasWork(inLoops: boolean): boolean {
+    for (const child of this.#children) {
+      const isLoopPart = child.kind === 'loop' || child.kind === 'item' || child.kind === 'source';
+      if (isLoopPart && !inLoops ? child.#hasWork(false) : child.#state === 'busy') return true;
+    }
+    return false;
+  }
+
+  /** Never rejects. The next run repeats what could not be saved. */
+  async #abandon(reason: AbandonReason): Promise<void> {
+    const children = [...this.#children].map((child) => child.#abandon(reason));
+    this.close();
+    await Promise.allSettled([...children, (async () => this.onAbandon?.(reason))()]);
+  }
+
+  async #until(isReached: () => boolean): Promise<void> {
+    while (!isReached()) {
+      await (this.#tree.nextChange ??= deferred()).promise;
+      // Lets the code after a step start its next one.
+      await new Promise(setImmediate);
+    }
+  }
+
+  #changed(): void {
+    this.#tree.nextChange?.resolve();
+    this.#tree.nextChange = undefined;
+    this.#tree.onChange();
+  }
+}
+
+/** More steps than these side by side are a fan-out, in which marking all at each end would take quadratic time. */
+const MAX_RACE_SIZE = 16;
+
+/** `await` calls the method `then` of a subclass of Promise, as `Promise.all` and `catch` do. */
+class Observed<Result> extends Promise<Result> {
+  onAwaited: (() => void) | undefined;
+
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise;
+  }
+
+  // oxlint-disable-next-line unicorn/no-thenable -- it is a promise
+  override then<Value = Result, Recovered = never>(
+    onValue?: ((value: Result) => Value | PromiseLike<Value>) | null,
+    onError?: ((error: unknown) => Recovered | PromiseLike<Recovered>) | null,
+  ): Promise<Value | Recovered> {
+    this.onAwaited?.();
+    return super.then(onValue, onError);
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * A block is the code of a handler, a step or an item. This file owns the rule for interruptions: a pause, snooze, retry
+ * or abort is recorded in the block where it happens and in all blocks around it. None of them can finish afterwards,
+ * whatever its code catches.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { SoftTimeLimitExceeded } from '../../../../errors.ts';
+import { never } from '../../../../tasks/context/cut.ts';
+import { isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
+import type { Activity } from './activity.ts';
+
+export interface BlockPorts {
+  readonly signal: AbortSignal;
+  /** Called when a block has returned before one of its steps. */
+  readonly onEarlyReturn: (step: Activity) => void;
+  /** Returns a promise that never settles if the run was cut off, and otherwise undefined. */
+  readonly stopIfCutOff: () => Promise<never> | undefined;
+  readonly isCutOff: () => boolean;
+}
+
+/** The block and the activity in which code is running. */
+export interface Position {
+  readonly block: Block;
+  readonly activity: Activity;
+}
+
+const current = new AsyncLocalStorage<Position>();
+
+export class Block {
+  /** Identifies the block in the journal. */
+  readonly path: string;
+  readonly kind: 'handler' | 'step' | 'item';
+  readonly activity: Activity;
+  /** The paths of the lists and cursors that have started in this block. */
+  readonly loops: Record<'list' | 'cursor', string[]> = { list: [], cursor: [] };
+  readonly #ports: BlockPorts;
+  /** This block, and those around it up to the handler. */
+  readonly #chain: readonly Block[];
+  #failedSteps: Set<string> | undefined;
+  #interruption: unknown;
+  #hasThrown = false;
+
+  constructor(
+    ports: BlockPorts,
+    activity: Activity,
+    kind: Block['kind'] = 'handler',
+    path = '',
+    outer: readonly Block[] = [],
+  ) {
+    this.#ports = ports;
+    this.activity = activity;
+    this.kind = kind;
+    this.path = path;
+    this.#chain = [this, ...outer];
+  }
+
+  /** Returns the position of the caller. A task that is called eagerly inside a step inherits its async context, but no block. */
+  get caller(): Position {
+    const position = current.getStore();
+    return position?.block.isWithin(this) === true ? position : { block: this, activity: this.activity };
+  }
+
+  get interruption(): unknown {
+    return this.#interruption;
+  }
+
+  /** True if this block or one around it has thrown, and so must start no more work. */
+  get isAbandoned(): boolean {
+    return this.#chain.some((block) => block.#hasThrown);
+  }
+
+  get loopPaths(): string[] {
+    return [...this.loops.list, ...this.loops.cursor];
+  }
+
+  /** The names of the steps that have thrown anywhere inside this step. */
+  get failedSteps(): readonly string[] {
+    return [...(this.#failedSteps ?? [])];
+  }
+
+  isWithin(outer: Block): boolean {
+    return this.#chain.includes(outer);
+  }
+
+  /** Returns this block or the nearest one around it that has this kind. */
+  nearest(kind: Block['kind']): Block | undefined {
+    return this.#chain.find((block) => block.kind === kind);
+  }
+
+  open(kind: 'step' | 'item', path: string, activity: Activity): Block {
+    return new Block(this.#ports, activity, kind, path, this.#chain);
+  }
+
+  /** The first interruption counts, but a retry, snooze or pause may follow a caught soft time limit. */
+  interrupt(reason: unknown): void {
+    for (const block of this.#chain) {
+      const earlier = block.#interruption;
+      const yields = (isRetry(reason) || isPause(reason)) && isSoftLimit(earlier);
+      if (earlier === undefined || yields) block.#interruption = reason;
+    }
+  }
+
+  /** Records the interruption, if any, that has made work in this block throw. */
+  noteThrown(error: unknown): void {
+    const { signal } = this.#ports;
+    if (isPause(error) || isRetry(error)) this.interrupt(error);
+    else if (signal.aborted) this.interrupt(signal.reason);
+  }
+
+  noteFailedStep(name: string): void {
+    for (const block of this.#chain) if (block.kind === 'step') (block.#failedSteps ??= new Set()).add(name);
+  }
+
+  /** Calls code that belongs to this block, but to another node of the tree. */
+  enter<Result>(activity: Activity, work: () => Result): Result {
+    return current.run({ block: this, activity }, work);
+  }
+
+  /** Call this when the block's code has returned. If the run is suspended meanwhile, it never settles. */
+  async awaitSteps(): Promise<void> {
+    const { onEarlyReturn, isCutOff } = this.#ports;
+    await this.activity.awaitStepsAfterReturn(onEarlyReturn);
+    // A suspension abandons the open calls. They have not ended, and neither has this block.
+    if (isCutOff()) await never();
+  }
+
+  /** Runs the code of a step or item. Rejects unless that code has run to its end. */
+  async run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
+    const { signal, stopIfCutOff } = this.#ports;
+    const { activity } = this;
+    try {
+      const result = await this.enter(activity, work);
+      const stopped = stopIfCutOff();
+      if (stopped !== undefined) return await stopped;
+      if (activity.hasChildren) await this.awaitSteps();
+      // Many libraries end early and quietly when their signal aborts.
+      if (signal.aborted) this.interrupt(signal.reason);
+      if (this.#interruption !== undefined) throw this.#interruption as unknown;
+      return result;
+    } catch (error) {
+      await stopIfCutOff();
+      this.noteThrown(error);
+      // After an interruption, the other branches go on as far as they can, which the next run need not repeat.
+      this.#hasThrown = this.#interruption === undefined;
+      await activity.drain(isSuspension(this.#interruption) ? 'suspended' : 'thrown', { awaitsLoops: false });
+      throw error;
+    }
+  }
+}
+
+export function isSoftLimit(reason: unknown): boolean {
+  return reason instanceof SoftTimeLimitExceeded;
+}

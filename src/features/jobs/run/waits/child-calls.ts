@@ -1,0 +1,281 @@
+/**
+ * Runs a step as another task, its *child*. The journal has each step's calls in the order of its starts, so that a later
+ * run sees the same failures in the same order, and then waits for the call that is still open.
+ */
+import type { Backend } from '../../../../backend/backend.ts';
+import type { TaskCall } from '../../../../canvas/canvas-app.ts';
+import type { AnySignature } from '../../../../canvas/signature.ts';
+import type { CoreApp } from '../../../../client/app.ts';
+import { BackendError, IllegalStateError, TimeoutError } from '../../../../errors.ts';
+import { newChildId } from '../../../../protocol/child-ids.ts';
+import { readWireException, toWireException } from '../../../../protocol/exceptions.ts';
+import type { TaskMeta } from '../../../../protocol/result-meta.ts';
+import { FAILURE, PENDING, READY_STATES, SUCCESS } from '../../../../protocol/states.ts';
+import { parseIso8601 } from '../../../../protocol/values/iso8601.ts';
+import { waitsOf } from '../../../../protocol/waits.ts';
+import { valueOf } from '../../../../results/value.ts';
+import type { TaskContext } from '../../../../tasks/context/context.ts';
+import { headerConfigOf } from '../../../../tasks/context/passed-headers.ts';
+import { Chunker } from '../../../../util/async/chunker.ts';
+import { hashOf } from '../../store/call.ts';
+import type { ChildCall } from '../../store/journal-fields.ts';
+import type { Activity } from '../tree/activity.ts';
+import { ChildSender } from './child-sender.ts';
+import type { Journal } from '../journal/journal.ts';
+import type { OpenWaits, Wait } from './open-waits.ts';
+import { attemptOf, isOfAttempt, type Replay } from '../outcomes/step-failures.ts';
+
+/** How long after its send a child may take before the parent gives up its slot. */
+const MAX_HOLD_MS = 1000;
+/** A child that another app sends may store its result elsewhere, so it is polled, after a quarter of the time waited so far. */
+const POLL_MS = { min: 500, max: 30_000 };
+const MAX_READ_IDS = 500;
+
+/** One start of a step that is a call. */
+export interface CallStep {
+  readonly name: string;
+  /** Undefined for a step that a deploy has changed into a function while its call was open. */
+  readonly signature: AnySignature | undefined;
+  /** True for `task.step(name, signature)`. */
+  readonly throwsSnooze: boolean;
+}
+
+type Outcome = Pick<TaskMeta, 'status' | 'result' | 'traceback'> & Partial<Pick<TaskMeta, 'dateDone'>>;
+
+export class ChildCalls {
+  readonly #task: TaskContext;
+  readonly #journal: Journal;
+  readonly #waits: OpenWaits;
+  readonly #sender: ChildSender;
+  /** The number of failed calls that each step has thrown in this run. */
+  readonly #thrown = new Map<string, number>();
+  readonly #readers = new Map<Backend, Chunker<string, TaskMeta>>();
+  #hasWarned = false;
+
+  constructor(task: TaskContext, journal: Journal, waits: OpenWaits) {
+    this.#task = task;
+    this.#journal = journal;
+    this.#waits = waits;
+    this.#sender = new ChildSender(task);
+  }
+
+  /** @throws TypeError or BackendError if the signature cannot be a step. */
+  async check(name: string, signature: AnySignature): Promise<void> {
+    if (signature.subtaskType !== null)
+      throw new TypeError(
+        `step "${name}" can run one task, but not a ${signature.subtaskType}. Make each of its tasks a step of its own`,
+      );
+    const port = signature.port();
+    if (this.#task.isCapturing || port.config().taskAlwaysEager || (await port.results.backend()).isEnabled) return;
+    throw new BackendError(
+      `step "${name}" needs the result of ${signature.task}, but no result backend is configured: set result_backend`,
+    );
+  }
+
+  /** Returns the error for a start whose task or arguments differ from those of its stored call, if that is not allowed. */
+  mismatch({ name, signature, throwsSnooze }: CallStep): Error | undefined {
+    const call = this.#currentCall(name);
+    if (signature === undefined || call?.hash === undefined || call.hash === this.#hashOf(signature)) return undefined;
+    const text = `step "${name}" calls ${signature.task} with other arguments than in an earlier run`;
+    const advice = 'Compute the arguments in a step, so that each run has the same';
+    // Released programs may pass the present time, and a retry may change the arguments on purpose.
+    if (!throwsSnooze && isOfAttempt(call, this.#task.request)) return new IllegalStateError(`${text}. ${advice}`);
+    if (!this.#hasWarned) this.#task.logger.warn(`${text}, but gets the outcome of the earlier call. ${advice}`);
+    this.#hasWarned = true;
+    return undefined;
+  }
+
+  /** Call this once for each start. Returns undefined unless the call of that start has failed. */
+  replay(step: CallStep): Replay | undefined {
+    const call = this.#currentCall(step.name);
+    return call?.failure === undefined ? undefined : { error: this.#throwNext(step, call), order: call.order };
+  }
+
+  /** Returns true if an unfinished step has sent a call whose outcome it has not seen. */
+  isOpen(name: string): boolean {
+    const last = this.#journal.notes('calls').get(name)?.at(-1);
+    return last?.isSent === true && last.failure === undefined && !this.#journal.results.has(name);
+  }
+
+  /** Sends the call if necessary, and returns its result. @throws its error */
+  async run(step: CallStep, untilMs: number | null, activity: Activity): Promise<unknown> {
+    const { name, signature } = step;
+    const calls = this.#callsOf(name);
+    const index = signature === undefined ? calls.length - 1 : (this.#thrown.get(name) ?? 0);
+    const isNew = index === calls.length;
+    let call = calls[index] ?? this.#newCall(signature as AnySignature);
+    const save = async (change: Partial<ChildCall>): Promise<void> => {
+      calls[index] = call = { ...call, ...change };
+      const record = this.#journal.stepOf(name);
+      await Promise.all([
+        this.#journal.saveNote('calls', name, [...calls]),
+        record === undefined || record.taskId === call.id || this.#journal.saveStep({ ...record, taskId: call.id }),
+      ]);
+    };
+    if (isNew) await save({});
+    let outcome: Outcome | undefined;
+    if (!call.isSent && signature !== undefined) {
+      const mayBeSent = !isNew && !this.#task.isCapturing && (await this.#read(step, call.id)).status !== PENDING;
+      const former = this.#journal.notes('former').get(name);
+      const options = { former: former?.hash === call.hash ? former : undefined, isSent: mayBeSent };
+      outcome = await this.#sender.send(signature, call.id, options, (sent) =>
+        save({ ...sent, isSent: true, dueMs: dueTimeOf(signature) }),
+      );
+    }
+    outcome ??= await this.#outcomeOf(step, call, untilMs, activity, isNew);
+    if (outcome?.status === SUCCESS) return outcome.result;
+    if (outcome === undefined && call.isJoined !== true) await this.#sender.cancel(step.signature, call.id);
+    const { id, hash, isJoined } = call;
+    const isPastDeadline = outcome === undefined && untilMs !== null && Date.now() >= untilMs;
+    const keptUntilMs = outcome === undefined || !call.isSent ? 0 : this.#expiryOf(outcome.dateDone);
+    await Promise.all([
+      save({
+        ...attemptOf(this.#task.request),
+        ...(isPastDeadline && { isPastDeadline }),
+        failure: outcome === undefined ? 'timeout' : failureOf(outcome),
+        order: this.#journal.nextOrder(),
+      }),
+      this.#journal.saveNote('former', name, { id, keptUntilMs, ...(hash && { hash }), ...(isJoined && { isJoined }) }),
+    ]);
+    throw this.#throwNext(step, call);
+  }
+
+  /** Makes the next start of these steps call anew if they have failed. @param names - by default, all steps */
+  async forget(names: Iterable<string> = this.#journal.notes('calls').keys()): Promise<void> {
+    await Promise.all(
+      Array.from(names, async (name) => {
+        const calls = this.#journal.notes('calls').get(name) ?? [];
+        const kept = calls.filter(({ failure }) => failure === undefined);
+        this.#thrown.delete(name);
+        if (kept.length < calls.length) await this.#journal.saveNote('calls', name, kept);
+      }),
+    );
+  }
+
+  /** Returns undefined if no outcome has come in time. */
+  async #outcomeOf(
+    step: CallStep,
+    call: ChildCall,
+    untilMs: number | null,
+    activity: Activity,
+    isNew: boolean,
+  ): Promise<Outcome | undefined> {
+    const { name, throwsSnooze } = step;
+    const wait: Wait = { name, kind: 'call', taskId: call.id, untilMs, throwsSnooze };
+    if (this.#task.isCapturing) return this.#waits.wait(activity, wait).then(() => undefined);
+    // The worker has woken this run because of an outcome, so the run must not be suspended before it has looked.
+    let meta = isNew ? undefined : await this.#read(step, call.id);
+    if (meta !== undefined && READY_STATES.has(meta.status)) return meta;
+    const limits = this.#limitsOf(step, call, untilMs);
+    if (Date.now() >= (limits.untilMs ?? Infinity)) return undefined;
+    const backend = await this.#backendOf(step);
+    const holdUntilMs = call.dueMs <= Date.now() ? call.dueMs + MAX_HOLD_MS : 0;
+    const watch = (onEnd: () => void): (() => void) =>
+      backend.watch([call.id], (ready) => {
+        meta = ready;
+        onEnd();
+      });
+    await this.#waits.wait(activity, { ...wait, ...limits, holdUntilMs, watch });
+    if (meta === undefined || !READY_STATES.has(meta.status)) meta = await this.#read(step, call.id);
+    return READY_STATES.has(meta.status) ? meta : undefined;
+  }
+
+  /** Returns when a call is given up. Without a timeout, that takes `result_expires` and a search by the worker. */
+  #limitsOf(
+    { signature }: CallStep,
+    call: ChildCall,
+    untilMs: number | null,
+  ): Pick<Wait, 'untilMs' | 'loss' | 'pollAtMs'> {
+    const { canvas } = this.#app;
+    const expiresAtMs = untilMs === null ? this.#expiryOf(call.dueMs) : null;
+    if (this.#waits.staysInMemory) return { untilMs: untilMs ?? expiresAtMs };
+    const isExpired = Date.now() > (expiresAtMs ?? Infinity);
+    if (signature !== undefined && signature.port() !== canvas) {
+      const delayMs = Math.min(Math.max((Date.now() - call.dueMs) / 4, POLL_MS.min), POLL_MS.max);
+      return { untilMs: isExpired ? 0 : untilMs, pollAtMs: Math.max(Date.now(), call.dueMs) + delayMs };
+    }
+    if (isExpired && waitsOf(this.#task.request)?.loss?.lost?.includes(call.id) === true) return { untilMs: 0 };
+    // Only the bindings of an exchange know the queue of some calls. It is then unknown whether their message exists.
+    const queue = expiresAtMs === null ? undefined : signature && canvas.queueOf?.(callOf(signature));
+    return queue === undefined || expiresAtMs === null ? { untilMs } : { untilMs, loss: { atMs: expiresAtMs, queue } };
+  }
+
+  /** Reads a task's state together with those that other steps need in the same tick. */
+  async #read(step: CallStep, id: string): Promise<TaskMeta> {
+    const backend = await this.#backendOf(step);
+    const reader =
+      this.#readers.get(backend) ??
+      new Chunker({
+        maxItems: MAX_READ_IDS,
+        run: (ids: string[]) => this.#task.outlastOutage(() => backend.fetchMany(ids)),
+      });
+    this.#readers.set(backend, reader);
+    return reader.add(id);
+  }
+
+  #backendOf({ signature }: CallStep): Promise<Backend> {
+    return (signature?.port().results ?? this.#app).backend();
+  }
+
+  /** Counts a failed call as thrown, and returns its error. */
+  #throwNext({ name, signature }: CallStep, { id, failure, isPastDeadline }: ChildCall): unknown {
+    this.#thrown.set(name, (this.#thrown.get(name) ?? 0) + 1);
+    if (typeof failure === 'object') return valueOf(failure, (signature?.port().results ?? this.#app).errors);
+    const child = `${signature?.task ?? 'task '}[${id}]`;
+    return new TimeoutError(
+      isPastDeadline === true
+        ? `step "${name}" has timed out while it waited for ${child}`
+        : `step "${name}" has found no outcome of ${child} within result_expires, so it is unknown whether that task ran. Check its queue, and that it stores its result`,
+    );
+  }
+
+  #callsOf(name: string): ChildCall[] {
+    const calls = this.#journal.notes('calls').get(name) ?? [];
+    return calls.filter((call) => call.failure === undefined || isOfAttempt(call, this.#task.request));
+  }
+
+  #currentCall(name: string): ChildCall | undefined {
+    return this.#callsOf(name)[this.#thrown.get(name) ?? 0];
+  }
+
+  #newCall(signature: AnySignature): ChildCall {
+    const [dueMs, hash] = [dueTimeOf(signature), this.#hashOf(signature)];
+    return { id: newChildId(), isSent: false, dueMs, hash, ...attemptOf(this.#task.request) };
+  }
+
+  #hashOf({ task, args, kwargs }: AnySignature): string {
+    return hashOf(headerConfigOf(this.#task.app), { task, args, kwargs, headers: {} });
+  }
+
+  /** Returns when a result from this time expires, in Unix milliseconds, or null if it never does. */
+  #expiryOf(time: number | string | null = null): number | null {
+    const seconds = this.#app.config.resultExpires ?? 0;
+    const atMs = typeof time === 'string' ? parseIso8601(time)?.epochMs : time;
+    return seconds > 0 ? (atMs ?? Date.now()) + seconds * 1000 : null;
+  }
+
+  get #app(): CoreApp {
+    return this.#task.app as CoreApp;
+  }
+}
+
+/** Returns a call that has failed with this error, for tests. */
+export function failedCall(error: Error, retries: number): ChildCall {
+  const call = { id: newChildId(), isSent: true, dueMs: Date.now(), retries };
+  if (error instanceof TimeoutError) return { ...call, failure: 'timeout', isPastDeadline: true };
+  return { ...call, failure: { status: FAILURE, result: toWireException(error), traceback: null } };
+}
+
+/** The error is copied, because the parent may wait for longer than the child's result is kept. */
+function failureOf({ status, result, traceback }: Outcome): Outcome {
+  return { status, traceback, result: readWireException(result) ?? toWireException(result) };
+}
+
+function callOf({ task, args, kwargs, options }: AnySignature): TaskCall {
+  return { task, args, kwargs, options, argsAsList: false };
+}
+
+function dueTimeOf({ options: { eta, countdown } }: AnySignature): number {
+  const etaMs = typeof eta === 'string' ? parseIso8601(eta)?.epochMs : Number(eta ?? NaN);
+  return Math.max(Date.now() + (Number(countdown) || 0) * 1000, etaMs || 0);
+}

@@ -1,0 +1,54 @@
+/**
+ * Decides what becomes of a failed child when its step starts again, so that no work is done twice:
+ *
+ *   since its failure, the child                   the step
+ *   was rerun, resumed or restarted                adopts it, and waits for it
+ *   is a job that is still failed                  resumes it from its steps
+ *   is anything else, or was cancelled             sends a new call
+ */
+import type { CoreApp } from '../../../../client/app.ts';
+import { METADATA_HEADER, RESUMES_HEADER } from '../../../../protocol/job-message.ts';
+import { CALL_HEADER } from '../../../../protocol/origin.ts';
+import { FAILURE, PENDING, REVOKED } from '../../../../protocol/states.ts';
+import { isObjectNotArray } from '../../../../util/values/objects.ts';
+import { callOf } from '../../store/call.ts';
+import { latestJob } from '../../store/current-job.ts';
+import type { ChildCall, FormerCall } from '../../store/journal-fields.ts';
+import { openJobStore } from '../../store/open-store.ts';
+import { readStatus } from '../../store/status.ts';
+import { nowIso } from '../../store/store.ts';
+
+type Headers = Readonly<Record<string, unknown>>;
+
+/** The call to wait for, or the additional headers of the new call. */
+export type NextCall = { readonly adopts: Pick<ChildCall, 'id' | 'isJoined'> } | { readonly headers: Headers };
+
+/** Safe to repeat with the same `newId`. @param own - the headers of the step's signature */
+export async function followFormer(app: CoreApp, former: FormerCall, newId: string, own: Headers): Promise<NextCall> {
+  const [backend, store] = await Promise.all([app.backend(), openJobStore(app)]);
+  for (;;) {
+    const job = store && (await latestJob(store, former.id, newId));
+    const id = job?.id ?? former.id;
+    const [meta] = await backend.fetchMany([id]);
+    const state = meta === undefined || meta instanceof Error ? FAILURE : meta.status;
+    const status = job?.record?.endedAs ?? readStatus(job?.meta?.status);
+    if (state === REVOKED || status === 'cancelled') return { headers: {} };
+    // A rerun resets the state of its task. So does its expiry, but only later.
+    const isReset = job?.record
+      ? status !== 'failed'
+      : id !== former.id || Date.now() < (former.keptUntilMs ?? Infinity);
+    if (state === PENDING ? isReset : state !== FAILURE)
+      return { adopts: { id, ...(former.isJoined && { isJoined: true }) } };
+    const message = job?.record && former.isJoined !== true ? await store?.messageIfValid(id) : null;
+    if (!message || !store) return { headers: {} };
+    const seenInstance = job?.record?.instance ?? null;
+    const successor = await store.nameSuccessor(id, { id: newId, seenInstance, takesProgress: true, isSent: true });
+    // An operator has resumed the job since it was read, or its worker has finished closing it.
+    if (successor?.id !== newId) continue;
+    const given = isObjectNotArray(own[METADATA_HEADER]) ? own[METADATA_HEADER] : {};
+    const metadata = { ...given, resumed_from: id, resumed_at: nowIso() };
+    return {
+      headers: { [METADATA_HEADER]: metadata, [RESUMES_HEADER]: [], [CALL_HEADER]: callOf(app.config, message) },
+    };
+  }
+}

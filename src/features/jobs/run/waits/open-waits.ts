@@ -1,0 +1,211 @@
+/**
+ * The waits of one run. Each is watched in memory while the run has other work. When only waits are left, the run is
+ * suspended: its handler is cut off (tasks/context/cut.ts), and it ends with a snooze that lists the waits.
+ */
+import { etaOf, MAX_LISTED_WAITS, type WaitingStep, type Waits } from '../../../../protocol/waits.ts';
+import type { TaskContext } from '../../../../tasks/context/context.ts';
+import { canCut, cut, cutReason, never } from '../../../../tasks/context/cut.ts';
+import { isInHook } from '../../../../tasks/context/write-guard.ts';
+import { Retry } from '../../../../tasks/outcome/predicates.ts';
+import { setTimeout } from '../../../../util/async/timers.ts';
+import { Activity } from '../tree/activity.ts';
+
+/** How long all activities must have been waits. It lets short plain code between two steps reach the second. */
+const IDLE_MS = 100;
+const MAX_NAMED_WAITS = 3;
+
+export interface Wait {
+  readonly name: string;
+  readonly kind: WaitingStep['kind'];
+  readonly taskId?: string;
+  /** The end of the sleep, or the timeout, in Unix milliseconds. */
+  readonly untilMs: number | null;
+  /** The run is not suspended before this time, because a new call may answer at once. */
+  readonly holdUntilMs?: number;
+  /** The run starts again by this time, because the worker cannot tell when the wait has ended. */
+  readonly pollAtMs?: number;
+  /** From when on, and in which queue, the worker checks that a call still exists. */
+  readonly loss?: { readonly atMs: number; readonly queue: string };
+  /** True for `task.step(name, signature)`, whose callers expect an error at a suspension. */
+  readonly throwsSnooze?: boolean;
+  /** Calls `onEnd` when the awaited thing has happened. Returns a function that stops watching. */
+  readonly watch?: (onEnd: () => void) => () => void;
+}
+
+export interface OpenWaitsPorts {
+  readonly task: TaskContext;
+  /** Returns the idle time that an earlier run has asked for, or 0. */
+  readonly idleMs: () => number;
+  /** Called with the snooze, before the handler is cut off. */
+  readonly onCut: (snooze: Retry) => void;
+  /** Called at most once, if the handler goes on after it was cut off. Its argument is the idle time that would have sufficed. */
+  readonly onLate: (idleMs: number) => void;
+}
+
+interface OpenWait {
+  readonly wait: Wait;
+  readonly activity: Activity;
+  readonly stop: () => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+export class OpenWaits {
+  readonly root = Activity.root(() => this.#onChange());
+  readonly #ports: OpenWaitsPorts;
+  readonly #open = new Set<OpenWait>();
+  /** The waits of a run that is being suspended. They are no longer watched. */
+  #frozen: Wait[] | undefined;
+  #changedAt = 0;
+  #cutAfter: number | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #listensToAbort = false;
+  #maySuspend = true;
+
+  constructor(ports: OpenWaitsPorts) {
+    this.#ports = ports;
+  }
+
+  /** True if no worker would run the task again, so that its waits must end in this run. */
+  get staysInMemory(): boolean {
+    const { task } = this.#ports;
+    return !task.isCapturing && (task.request.isEager || task.request.calledDirectly || isInHook(task));
+  }
+
+  /** Resolves when the wait has ended or reached its time, and rejects if the run is aborted. At a suspension, it stays pending. */
+  async wait(activity: Activity, wait: Wait): Promise<void> {
+    const { signal } = this.#ports.task;
+    signal.throwIfAborted();
+    if (!this.#listensToAbort) signal.addEventListener('abort', () => this.#rejectAll(signal.reason), { once: true });
+    this.#listensToAbort = true;
+    this.#maySuspend &&= !this.staysInMemory;
+    await new Promise<void>((resolve, reject) => {
+      const end = (): void => {
+        stop();
+        activity.isBlocked = false;
+        resolve();
+      };
+      const restMs = (): number => (wait.untilMs ?? Infinity) - Date.now();
+      // A timer can fire a millisecond early.
+      const onTime = (): void => (restMs() > 0 ? void (timer = setTimeout(onTime, restMs())) : end());
+      let timer = setTimeout(onTime, restMs());
+      const unwatch = wait.watch?.(end);
+      const stop = (): void => {
+        clearTimeout(timer);
+        unwatch?.();
+        this.#open.delete(open);
+      };
+      const open: OpenWait = { wait, activity, stop, reject };
+      const { onAbandon } = activity;
+      activity.onAbandon = (reason) => {
+        // A branch can begin a wait while the handler unwinds.
+        if (reason === 'suspended' && this.#open.has(open)) this.#frozen?.push(wait);
+        stop();
+        return onAbandon?.(reason);
+      };
+      this.#open.add(open);
+      activity.isBlocked = true;
+    });
+  }
+
+  /** Returns the error that ends a suspended run. */
+  snooze(): Retry {
+    const reports = this.#ports.task.progressReports;
+    const waits = { ...summarize(this.#frozen ?? [], this.#idleMs), ...(reports > 0 && { reports }) };
+    const countdownSeconds = Math.max(1, etaOf(waits) - Date.now()) / 1000;
+    const { retries } = this.#ports.task.request;
+    const plan = { retries, countdownSeconds, eta: null, args: null, kwargs: null, options: {}, snooze: {}, waits };
+    const names = waits.steps.slice(0, MAX_NAMED_WAITS).map(({ name }) => JSON.stringify(name));
+    return new Retry(plan, `when a wait has ended (snoozed): ${names.join(', ')}`);
+  }
+
+  /** Call this before a step or loop starts or finishes. If the run was cut off, returns a promise that never settles. */
+  stopIfCutOff(): Promise<never> | undefined {
+    const { task } = this.#ports;
+    if (cutReason(task) === undefined || isInHook(task)) return undefined;
+    this.#noteLate();
+    return never();
+  }
+
+  /** Call this when the handler has ended, and its run is about to. */
+  stopSuspending(): void {
+    this.#maySuspend = false;
+    clearTimeout(this.#timer);
+  }
+
+  /** Stops watching the remaining waits. */
+  close(): void {
+    this.stopSuspending();
+    for (const { stop } of this.#open) stop();
+  }
+
+  get #idleMs(): number {
+    return Math.max(IDLE_MS, this.#ports.idleMs());
+  }
+
+  #onChange(): void {
+    if (!this.#maySuspend || (this.#open.size === 0 && this.#frozen === undefined)) return;
+    this.#changedAt = performance.now();
+    this.#timer ??= setTimeout(() => this.#check(), this.#idleMs);
+  }
+
+  #check(): void {
+    let restMs = this.#changedAt + this.#idleMs - performance.now();
+    for (const { wait } of this.#open) restMs = Math.max(restMs, (wait.holdUntilMs ?? 0) - Date.now());
+    this.#timer = restMs > 0 ? setTimeout(() => this.#check(), Math.min(restMs, this.#idleMs)) : undefined;
+    if (restMs <= 0 && this.#maySuspend && this.root.isWaiting) this.#suspend();
+  }
+
+  #suspend(): void {
+    const { task, onCut } = this.#ports;
+    const open = [...this.#open];
+    this.#frozen = [...(this.#frozen ?? []), ...open.map(({ wait }) => wait)];
+    for (const { stop } of open) stop();
+    const snooze = this.snooze();
+    const throwing = open.filter(({ wait }) => wait.throwsSnooze === true || !canCut(task));
+    // If the handler still waits for other steps after these errors, the next check cuts it off.
+    for (const each of throwing) reject(each, snooze);
+    if (throwing.length > 0) return;
+    this.#cutAfter = this.#changedAt;
+    this.stopSuspending();
+    onCut(snooze);
+    cut(task, snooze, () => this.#noteLate());
+  }
+
+  #rejectAll(reason: unknown): void {
+    for (const each of this.#open) reject(each, reason);
+  }
+
+  #noteLate(): void {
+    if (this.#cutAfter !== undefined) this.#ports.onLate(Math.ceil(2 * (performance.now() - this.#cutAfter)));
+    this.#cutAfter = undefined;
+  }
+}
+
+function reject(open: OpenWait, reason: unknown): void {
+  open.stop();
+  open.activity.isBlocked = false;
+  open.reject(reason);
+}
+
+function summarize(all: readonly Wait[], idleMs: number): Waits {
+  const earliest = (timeOf: (wait: Wait) => number | null | undefined): number =>
+    all.reduce((least, wait) => Math.min(least, timeOf(wait) ?? Infinity), Infinity);
+  const untilMs = Math.min(
+    earliest((wait) => wait.untilMs),
+    earliest((wait) => wait.pollAtMs),
+  );
+  const queues = [...new Set(all.flatMap(({ loss }) => loss?.queue ?? []))];
+  return {
+    steps: all.slice(0, MAX_LISTED_WAITS).map(({ name, kind, taskId, untilMs: endMs }) => ({
+      name,
+      kind,
+      ...(taskId !== undefined && { taskId }),
+      until: endMs === null ? null : new Date(endMs).toISOString(),
+    })),
+    calls: [...new Set(all.flatMap(({ taskId, pollAtMs }) => (pollAtMs === undefined ? (taskId ?? []) : [])))],
+    values: all.flatMap(({ kind, name }) => (kind === 'value' ? name : [])),
+    untilMs: untilMs === Infinity ? null : untilMs,
+    idleMs,
+    ...(queues.length > 0 && { loss: { atMs: earliest(({ loss }) => loss?.atMs), queues } }),
+  };
+}

@@ -1,0 +1,57 @@
+/** Steps that are other tasks, without a worker. */
+import { expect, jest, test } from '@jest/globals';
+import { Celeriac, chain, Signature } from '../../../../../../src/index.ts';
+import { runTask } from '../../../../../../src/testing/run-task.ts';
+
+function shop(settings = {}) {
+  const app = new Celeriac('shop', { resultBackend: 'disabled', ...settings });
+  const load = app.task('load', (id: number) => ({ id }));
+  const deliver = app.task(
+    'deliver',
+    { bind: true },
+    // oxlint-disable-next-line typescript/no-deprecated -- the form that 1.1.0 released
+    async (task, id: number) => (await task.step('load', load.s(id))).id,
+  );
+  return { app, load, deliver };
+}
+
+test("runTask returns the child's result that a test supplies, and sends nothing", async () => {
+  expect(await runTask(shop().deliver, { args: [7], steps: { load: { id: 8 } } })).toMatchObject({
+    result: 8,
+    sent: [],
+  });
+});
+
+test('runTask records the call of a step without a supplied result, and the run is snoozed', async () => {
+  const { outcome, sent } = await runTask(shop().deliver, { args: [7] });
+  expect(sent).toMatchObject([{ name: 'load', args: [7] }]);
+  expect(outcome).toMatchObject({ kind: 'retry', plan: { retries: 0 } });
+});
+
+test('with task_always_eager, the child runs in the same process', async () => {
+  expect(await (await shop({ taskAlwaysEager: true }).deliver.delay(7)).get()).toBe(7);
+});
+
+test('without a result backend, the step fails before it sends', async () => {
+  const { deliver } = shop();
+  const applyAsync = jest.spyOn(Signature.prototype, 'applyAsync').mockRejectedValue(new Error('sent'));
+  await expect(deliver.run(7)).rejects.toThrow('step "load" needs the result of load');
+  applyAsync.mockRestore();
+});
+
+test('a canvas is refused', async () => {
+  const { app, load } = shop();
+  const both = app.task('both', { bind: true }, (task) => task.call('both', chain(load.si(1), load.si(2))));
+  expect(String((await runTask(both)).error)).toMatch('can run one task, but not a chain');
+});
+
+test("runTask throws the child's error that a test supplies", async () => {
+  const { error, sent } = await runTask(shop().deliver, { args: [7], steps: { load: new Error('not found') } });
+  expect({ error: String(error), sent }).toEqual({ error: expect.stringContaining('not found'), sent: [] });
+});
+
+test('a function that returns a signature causes a warning', async () => {
+  const { app, load } = shop();
+  const { logs } = await runTask(app.task('thunk', { bind: true }, (task) => task.step('load', () => load.s(1))));
+  expect(logs).toMatchObject([{ level: 'warn', message: expect.stringContaining('task.call(name, signature)') }]);
+});
