@@ -7,7 +7,7 @@ import type { ReceivedEvent } from '../../events/receiver.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { cutText } from '../../util/values/cut-text.ts';
 import { originOf } from './error-origin.ts';
-import { maskedText } from './masking.ts';
+import { maskedText } from '../../util/values/masked-text.ts';
 import type { Change, HistoryState, TaskFacts } from './record.ts';
 import type { SecretNames } from '../../util/values/secret-names.ts';
 

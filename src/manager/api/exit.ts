@@ -7,7 +7,7 @@
  */
 import type { Request } from 'express';
 import { z } from 'zod';
-import { maskedText, STARS } from '../../features/history/masking.ts';
+import { maskedText, STARS } from '../../util/values/masked-text.ts';
 import { isSecretName, isSecretLabel, type SecretNames } from '../../util/values/secret-names.ts';
 import { JobDocument, MetricsText } from './documents.ts';
 import { seesSecretsOf, type Principal } from './principal.ts';

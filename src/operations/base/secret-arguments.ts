@@ -1,6 +1,6 @@
 /** Masks the positional arguments whose parameters have secret names. Only the app's own tasks have known parameters. */
 import type { Config } from '../../config/config.ts';
-import { maskedPositions } from '../../features/history/masking.ts';
+import { maskedPositions } from '../../util/values/masked-text.ts';
 import { isSecretName } from '../../util/values/secret-names.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 

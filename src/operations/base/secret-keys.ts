@@ -1,7 +1,7 @@
 /** Masks the keys of limits and unique tasks that are read from a secret argument, as with `by: 'apiKey'`. */
 import { createHmac, randomBytes } from 'node:crypto';
 import type { Config } from '../../config/config.ts';
-import { STARS } from '../../features/history/masking.ts';
+import { STARS } from '../../util/values/masked-text.ts';
 import { isSecretName } from '../../util/values/secret-names.ts';
 import type { KeyMask } from '../../features/admission/limits/limit-config.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';

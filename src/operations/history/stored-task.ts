@@ -1,7 +1,7 @@
 /** Adds what only the result backend knows to a task of the history. */
 import type { Config } from '../../config/config.ts';
 import { maskedTraceback, MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
-import { maskedText } from '../../features/history/masking.ts';
+import { maskedText } from '../../util/values/masked-text.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';

@@ -6,7 +6,7 @@ import { DecodeError } from '../../errors.ts';
 import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { Flags } from '../../features/history/flags.ts';
-import { maskedText } from '../../features/history/masking.ts';
+import { maskedText } from '../../util/values/masked-text.ts';
 import type { HistoryState } from '../../features/history/record.ts';
 import { isRevokeReason, type StateReason } from '../../features/history/verdict.ts';
 import { factsOf } from '../../features/jobs/store/facts.ts';

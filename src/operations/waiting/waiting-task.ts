@@ -4,7 +4,7 @@ import type { Browsed } from '../../broker/places/browser.ts';
 import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
 import type { Config } from '../../config/config.ts';
 import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
-import { maskedText } from '../../features/history/masking.ts';
+import { maskedText } from '../../util/values/masked-text.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { ArgumentMask } from '../base/secret-arguments.ts';

@@ -7,7 +7,7 @@ import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
 import type { SearchOptions } from '../../broker/places/search.ts';
 import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
-import { maskedText } from '../../features/history/masking.ts';
+import { maskedText } from '../../util/values/masked-text.ts';
 import { PENDING, REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { collectEvidence, isTaken, isWaiting, type Evidence } from '../state/evidence.ts';

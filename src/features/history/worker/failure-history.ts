@@ -16,7 +16,7 @@ import { MAX_TEXT_LENGTH } from '../changes.ts';
 import { originOf } from '../error-origin.ts';
 import { failureBounds, storeFailure, type FailureFacts } from '../failures.ts';
 import { HistoryKeys } from '../keys.ts';
-import { maskedText } from '../masking.ts';
+import { maskedText } from '../../../util/values/masked-text.ts';
 import { RerunLock } from '../rerun-lock.ts';
 import { scopeField } from '../../../protocol/scope.ts';
 

@@ -4,7 +4,7 @@ import type { DeadLetter } from '../../../broker/admin/dead-letters.ts';
 import { readMessage } from '../../../broker/places/place.ts';
 import { argumentMaskOf, type ArgumentMask } from '../../../operations/base/secret-arguments.ts';
 import type { Config } from '../../../config/config.ts';
-import { maskedText } from '../../../features/history/masking.ts';
+import { maskedText } from '../../../util/values/masked-text.ts';
 import * as documents from '../documents.ts';
 import { operation, pluralize } from './operation.ts';
 import { scopeField } from '../../../protocol/scope.ts';

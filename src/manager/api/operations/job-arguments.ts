@@ -1,7 +1,7 @@
 /** Handles `GET /jobs/{id}/arguments`. Every caller gets the texts that the history has, with its masks. */
 import type { z } from 'zod';
 import { MAX_TEXT_LENGTH } from '../../../features/history/changes.ts';
-import { maskedText } from '../../../features/history/masking.ts';
+import { maskedText } from '../../../util/values/masked-text.ts';
 import { argumentMaskOf } from '../../../operations/base/secret-arguments.ts';
 import type { ArgumentsDocument } from '../documents.ts';
 import type { JobCall } from './operation.ts';

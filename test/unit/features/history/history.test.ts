@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import type { ReceivedEvent } from '../../../../src/events/receiver.ts';
 import { changeOf, maskedTraceback } from '../../../../src/features/history/changes.ts';
 import { incrementsOf } from '../../../../src/features/history/counters.ts';
-import { maskedText } from '../../../../src/features/history/masking.ts';
+import { maskedText } from '../../../../src/util/values/masked-text.ts';
 import {
   groupByError,
   matcherOf,

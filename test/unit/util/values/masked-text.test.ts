@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { maskedPositions, maskedText } from '../../../../src/features/history/masking.ts';
+import { maskedPositions, maskedText } from '../../../../src/util/values/masked-text.ts';
 import { pyRepr } from '../../../../src/protocol/values/python-repr.ts';
 
 const NOTATIONS = [

@@ -1,0 +1,191 @@
+/** Masks secrets in strings that are stored or shown: the Python `repr` of arguments and results, and error messages. */
+import { cutText } from './cut-text.ts';
+import { isSecretName, isSecretLabel, type SecretNames } from './secret-names.ts';
+import {
+  closingQuotes,
+  endOfBare,
+  endOfElement,
+  endOfEncoded,
+  endOfHeader,
+  endOfLiteral,
+  type ValueContext,
+} from './value-ends.ts';
+
+export const STARS = '********';
+
+/** One way to write a name and its value. */
+interface Notation {
+  /** Matches up to the start of the value. The one group that takes part in a match is the name. */
+  readonly pattern: RegExp;
+  /** A text without any of these strings cannot match, which is much faster to test than the pattern. */
+  readonly signs: readonly string[];
+  readonly isSecret: (name: string, secretNames: SecretNames) => boolean;
+  readonly endOf: (text: string, start: number, value: ValueContext) => number;
+  readonly mask: string;
+}
+
+/** What follows the name of a nested form field, as in `user[password]`. The brackets can be percent-encoded. */
+const SUBSCRIPTS = /(?:(?:\[|%(?:25)?5[Bb])[\w.-]{0,100}(?:\]|%(?:25)?5[Dd])){0,5}/u;
+const BRACKET = /[[\]]|%(?:25)?5[BbDd]/u;
+
+/** Joins patterns. The word `SUBSCRIPTS` in one stands for that pattern. */
+const anyOf = (...patterns: RegExp[]): RegExp =>
+  new RegExp(patterns.map(({ source }) => source.replace('SUBSCRIPTS', SUBSCRIPTS.source)).join('|'), 'gu');
+
+const NOTATIONS: readonly Notation[] = [
+  {
+    pattern: anyOf(
+      // A quoted key of a dict, of JSON inside a string, or of a Map: `'token': ...`, `'token' => ...`.
+      /['"]([\p{L}\w.-][\p{L}\w. -]{0,99}SUBSCRIPTS)\\{0,2}['"](?:: ?| => )/u,
+      // A keyword argument, a dataclass field or an assignment: `token='...'`, `token=Token(...)`, `token = '...'`.
+      /(?<![\w.-])([\w.-]{1,100}SUBSCRIPTS)(?:=|[\t ]{1,40}=[\t ]{0,40})(?=b?\\{0,2}['"`]|[\w.]{0,100}[([{])/u,
+      // An unquoted key followed by a string, list or object. Does not match `KeyError: 'a'` or `bad token: expired`.
+      /(?<![\w.-])([\w.-]{1,100})(?<!Error|Exception|Warning): ?(?=\\?['"`[{])/u,
+      // An unquoted key followed by any value, inside an object as Node.js prints it: `{ token: 123 }`.
+      /(?<=[{,]\s{0,40})([\w.-]{1,100})(?<!Error|Exception|Warning): /u,
+    ),
+    signs: [':', '='],
+    isSecret: isSecretName,
+    endOf: endOfLiteral,
+    mask: `'${STARS}'`,
+  },
+  {
+    pattern: anyOf(
+      // A pair, or neighbors in a flat list of headers: `('Cookie', '...')`.
+      /['"]([\w.-]{1,100}SUBSCRIPTS)['"], ?(?=b?['"])(?!b?['"][\w.-]{1,100}['"]:)/u,
+      // A name and a value as two fields: `{'name': 'Cookie', 'value': ...}`.
+      /['"]([\w.-]{1,100}SUBSCRIPTS)['"], ?['"]?[Vv]alue['"]?: ?/u,
+    ),
+    signs: ["',", '",'],
+    isSecret: isSecretLabel,
+    endOf: endOfLiteral,
+    mask: `'${STARS}'`,
+  },
+  {
+    pattern: anyOf(
+      // A header at the start of a line or string. In a `repr`, a line break is the two characters `\n`.
+      // A name such as `InvalidToken` is the class of an error.
+      /(?<=^|['"\n]|\\n)[\t ]{0,40}(?!Invalid|Expired|Missing|Bad)([\w-]{1,100}): ?(?![ '"`[{]|\\['"])/u,
+      // In the middle of a line, only what is spelled like a header: `sent Cookie: a=b`, but not `bad cookie: expired`.
+      /(?<= )((?:[A-Z][A-Za-z]{0,30}-){1,5}[A-Z][A-Za-z]{0,30}|Authorization|Cookie): ?(?![ '"`[{]|\\['"])/u,
+    ),
+    signs: [':'],
+    isSecret: isSecretLabel,
+    endOf: endOfHeader,
+    mask: STARS,
+  },
+  {
+    // An unquoted value, as in a query, a connection string or a configuration file: `?token=abc&page=2`,
+    // `host=db password=abc`, `password = abc`. Neither `token == a` nor `token => a` assigns a value.
+    pattern: anyOf(
+      /(?<![\w.-])([\w.-]{1,100}SUBSCRIPTS)(?:=|[\t ]{1,40}=(?![=>])[\t ]{0,40}(?![\t ]))(?!b?\\{0,2}['"`]|[\w.]{0,100}[([{])/u,
+    ),
+    signs: ['='],
+    isSecret: isSecretName,
+    endOf: endOfBare,
+    mask: STARS,
+  },
+  {
+    // A parameter of a URL that is itself a parameter: `?next=%2Fa%3Ftoken%3Dabc`.
+    pattern: anyOf(/(?<=^|[^\w.%-]|%(?:25|(?!25))[\dA-Fa-f]{2})([\w.-]{1,100}SUBSCRIPTS)%(?:25)?3[Dd]/u),
+    signs: ['%'],
+    isSecret: isSecretName,
+    endOf: endOfEncoded,
+    mask: STARS,
+  },
+  {
+    // An XML element: `<password>abc</password>`, `<wsse:Password Type="text">abc</wsse:Password>`.
+    pattern: /<([\w.:-]{1,100})(?: [\w:-]{1,100}=[^<>]{0,300})?(?<!\/)>/gu,
+    signs: ['<'],
+    isSecret: isSecretLabel,
+    endOf: endOfElement,
+    mask: STARS,
+  },
+];
+
+/** A password can contain an unencoded `/`, unless it then reads as a port and a path: `https://host:8080/@ann`. */
+const URL_PASSWORD =
+  /(:\/\/[^\s:/@'"[]*:)(?:[^\s/'"]+|(?!\d{1,5}[/?#,;])[^\s/@'"]{0,256}\/[^\s@'"]{0,256}(?:@[^\s/'"]{0,256})?)@/gu;
+/** Secrets that are recognized without a name: a bearer token, and a JSON Web Token. */
+const TOKEN = /(?<=\bBearer )[\w.~+/=-]{16,}|\beyJ[\w-]{8,}\.eyJ[\w.-]*/gu;
+/** How often a text is scanned for nested values. Beyond that, all the rest is masked, which keeps the time linear. */
+const MAX_SCANS = 8;
+
+/**
+ * Truncates a string to `maxLength` characters, and masks passwords in URLs, tokens, and values whose names look like
+ * secrets. A truncated string ends in `...`.
+ *
+ * @param secretNames - the setting `celeriac_secret_names`
+ */
+export function maskedText(input: string, maxLength: number, secretNames: SecretNames): string {
+  if (input.length <= maxLength) return maskedStart(input, maxLength, secretNames);
+  return `${maskedStart(input, Math.max(0, maxLength - 3), secretNames)}...`;
+}
+
+function maskedStart(input: string, maxLength: number, secretNames: SecretNames): string {
+  const text = cutText(
+    input.includes('://') ? input.slice(0, 2 * maxLength).replace(URL_PASSWORD, '$1**@') : input,
+    maxLength,
+  );
+  let masked = '';
+  let done = 0;
+  for (const { start, end, mask } of findSecrets(text, secretNames)) {
+    if (start > done) masked += text.slice(done, start) + mask;
+    // A value can lie inside an earlier one. Moving `done` backward would then reveal the rest of the earlier value.
+    done = Math.max(done, end);
+  }
+  masked += text.slice(done);
+  return masked.includes('Bearer ') || masked.includes('eyJ') ? masked.replace(TOKEN, STARS) : masked;
+}
+
+/**
+ * Masks items of the `repr` of positional arguments. A text that is no tuple or list is the sender's own, and is kept.
+ * @param isSecret - tells by an argument's index whether to mask it
+ */
+export function maskedPositions(args: string, isSecret: (index: number) => boolean): string {
+  if (!/^[([]/u.test(args)) return args;
+  let masked = args.charAt(0);
+  for (let start = 1, index = 0; ; index += 1) {
+    let end = endOfLiteral(args, start, { name: '', isInString: false });
+    // Only a comma or the last bracket ends an argument. A custom `repr` can have other brackets and line breaks.
+    while (end < args.length - 1 && args.charAt(end) !== ',')
+      end = endOfLiteral(args, end + 1, { name: '', isInString: false });
+    const [item, isLast] = [args.slice(start, end), args.charAt(end) !== ','];
+    masked += isSecret(index) && item.trim() !== '' ? `${item.startsWith(' ') ? ' ' : ''}'${STARS}'` : item;
+    if (isLast) return masked + args.slice(end);
+    [masked, start] = [`${masked},`, end + 1];
+  }
+}
+
+/** Reads `card[number]` as `card`, `number` and `card_number`. */
+function readingsOf(name: string): string[] {
+  if (!BRACKET.test(name)) return [name];
+  const parts = name.split(BRACKET).filter((part) => part !== '');
+  return [...parts, parts.join('_')];
+}
+
+/** Returns the positions of the values with secret names, ordered by their start. They can overlap. */
+function findSecrets(text: string, secretNames: SecretNames): { start: number; end: number; mask: string }[] {
+  const found = [];
+  let closing: Uint32Array | undefined;
+  let budget = MAX_SCANS * text.length;
+  for (const { pattern, signs, isSecret, endOf, mask } of NOTATIONS) {
+    if (!signs.some((sign) => text.includes(sign))) continue;
+    pattern.lastIndex = 0;
+    for (let match = pattern.exec(text); match !== null; match = pattern.exec(text)) {
+      const name = match[1] ?? match[2] ?? match[3] ?? match[4] ?? '';
+      // In a `repr`, the letter of an escaped line break or tab reads as the start of the name: `\npwd=abc`.
+      const isAfterEscape = text.charAt(match.index - 1) === '\\' && /^[nrt]/u.test(name);
+      const names = isAfterEscape ? [name, name.slice(1)] : [name];
+      if (!names.flatMap(readingsOf).some((each) => isSecret(each, secretNames))) continue;
+      const start = pattern.lastIndex;
+      closing ??= closingQuotes(text);
+      const limit = closing[start] || text.length;
+      const isInString = limit < text.length;
+      const end = budget < 0 ? text.length : endOf(text.slice(0, limit), start, { name, isInString });
+      budget -= end - start;
+      if (end > start) found.push({ start, end, mask });
+    }
+  }
+  return found.sort((a, b) => a.start - b.start);
+}
