@@ -75,7 +75,11 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
       };
       if (timeoutMs !== undefined) {
         timer = setTimeout(() => {
-          this.#rejectWaiter(id, waiter, new TimeoutError(`task ${id} was not ready after ${timeoutMs / 1000} s`));
+          const outage = this.isDisconnected()
+            ? ': there is no connection to the result backend, so it may have finished'
+            : '';
+          const error = new TimeoutError(`task ${id} was not ready after ${timeoutMs / 1000} s${outage}`);
+          this.#rejectWaiter(id, waiter, error);
         }, timeoutMs);
       }
       signal?.addEventListener('abort', abort, { once: true });
@@ -106,6 +110,9 @@ export abstract class AwaitedResults<Meta extends HasStatus> {
 
   /** Called when a task has finished, or the last caller has stopped waiting for it. */
   protected abstract onDropped(awaited: Awaited<Meta>): void;
+
+  /** Returns true if a result that is stored now would not be seen. */
+  protected abstract isDisconnected(): boolean;
 
   protected find(id: string): Awaited<Meta> | undefined {
     return this.#awaited.get(id);

@@ -7,6 +7,7 @@
  * Resuming a job creates a new job, whose id is stored on the old job before the new one is sent.
  */
 // oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
+import { randomUUID } from 'node:crypto';
 import { checkOptions } from '../canvas/call-checks.ts';
 import type { Backend } from '../backend/backend.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
@@ -33,11 +34,13 @@ import { JobSender } from './job-sender.ts';
 import { isHalfCancelled, isJobId, indexEntryOf, type Job } from './job.ts';
 import { JobList, type JobPage, type JobQuery } from './list.ts';
 import { Members } from '../features/jobs/store/members.ts';
+import { unlessUnreachable } from './outages.ts';
 import { JobReader, type FollowedJob } from './reader.ts';
 import { Repair } from './repair.ts';
 import { conflict, Resumption } from './resumption.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { sleep } from '../util/async/sleep.ts';
+import { withTimeout } from '../util/async/with-timeout.ts';
 import { errorMessage } from '../util/values/error-message.ts';
 import { sendValue, type SentValue } from '../features/jobs/store/job-values.ts';
 import { wakeJob } from '../features/jobs/store/job-waiting.ts';
@@ -90,7 +93,9 @@ interface Components {
 }
 
 /**
- * Creates, lists, pauses, resumes and cancels jobs. It needs a result backend in Redis.
+ * Creates, lists, pauses, resumes and cancels jobs. It needs a result backend in Redis. While that is unreachable, a call
+ * gives up with BackendError like `result.state()`, and says whether its change may have been made. `events`, and calls
+ * inside a task, wait instead.
  * @example
  * ```ts
  * import { JobManager } from 'celeriac';
@@ -128,8 +133,12 @@ export class JobManager {
   ): Promise<string>;
   async createJob(task: Task | string, options: CreateJobOptions = {}): Promise<string> {
     checkOptions(arguments, 1);
-    const { store, sender, reader } = await this.#open();
-    return createJob({ app: this.app, store, sender, reader }, task, options);
+    // The caller needs the id to find out whether a call that gave up has created the job.
+    const { jobId = randomUUID() } = options;
+    return this.#change(`create job ${jobId}`, async () => {
+      const { store, sender, reader } = await this.#open();
+      return createJob({ app: this.app, store, sender, reader }, task, { ...options, jobId });
+    });
   }
 
   /**
@@ -155,7 +164,7 @@ export class JobManager {
 
   /** Returns the job with this id, or null if it does not exist. */
   async findJob(id: string): Promise<Job | null> {
-    return isJobId(id) ? (await this.#open()).reader.one(id) : null;
+    return isJobId(id) ? this.#read(`job ${id}`, ({ reader }) => reader.one(id)) : null;
   }
 
   /**
@@ -166,6 +175,10 @@ export class JobManager {
    * @throws JobConflictError if the job has finished or was resumed under another id.
    */
   async pauseJob(id: string): Promise<Job> {
+    return this.#change(`pause job ${id}`, () => this.#pause(id));
+  }
+
+  async #pause(id: string): Promise<Job> {
     const { store } = await this.#open();
     const job = await this.getJob(id);
     if (isFinishedOrResumed(job)) throw conflict(job, 'paused');
@@ -190,7 +203,7 @@ export class JobManager {
    * @throws JobConflictError if the job cannot be resumed.
    */
   async resumeJob(id: string): Promise<string> {
-    return this.#runAgain('resume', id);
+    return this.#change(`resume job ${id}`, () => this.#runAgain('resume', id));
   }
 
   /**
@@ -204,7 +217,7 @@ export class JobManager {
    * longer known.
    */
   async restartJob(id: string): Promise<string> {
-    return this.#runAgain('restart', id);
+    return this.#change(`restart job ${id}`, () => this.#runAgain('restart', id));
   }
 
   async #runAgain(verb: 'resume' | 'restart', id: string): Promise<string> {
@@ -221,6 +234,10 @@ export class JobManager {
    * @throws JobNotFoundError if the job does not exist.
    */
   async cancelJob(id: string): Promise<Job> {
+    return this.#change(`cancel job ${id}`, () => this.#cancel(id));
+  }
+
+  async #cancel(id: string): Promise<Job> {
     const { store, backend, finalizer } = await this.#open();
     const job = await this.getJob(id);
     if (FINAL_STATUSES.has(job.status) && !isCancelIncomplete(job, await store.readOne(id))) {
@@ -237,11 +254,11 @@ export class JobManager {
       // `cancelled`. Restore the real status, then start over to handle it as a finished job.
       const { status, startedAt, completedAt } = now;
       await closeJob(store, id, { status, startedAt, completedAt: completedAt ?? nowIso() });
-      return this.cancelJob(id);
+      return this.#cancel(id);
     }
     const next = record?.resumedAs ?? null;
     if (next !== null && (await this.findJob(next)) !== null) {
-      await this.cancelJob(next);
+      await this.#cancel(next);
       return this.getJob(id);
     }
     // Resuming a job first stores the id of the new job that will continue it (`next`), and then creates that job. A
@@ -272,8 +289,10 @@ export class JobManager {
    */
   async sendToJob(id: string, name: string, value?: unknown): Promise<SentValue> {
     if (!isJobId(id)) throw new JobNotFoundError(id);
-    const { store, backend } = await this.#open();
-    return sendValue({ store, backend, messages: suspendedMessagesOf(this.app) }, id, name, value);
+    return this.#change(`send a value to job ${id}`, async () => {
+      const { store, backend } = await this.#open();
+      return sendValue({ store, backend, messages: suspendedMessagesOf(this.app) }, id, name, value);
+    });
   }
 
   /**
@@ -283,6 +302,10 @@ export class JobManager {
    * @throws JobConflictError if the job has not finished.
    */
   async forgetJob(id: string): Promise<void> {
+    return this.#change(`forget job ${id}`, () => this.#forget(id));
+  }
+
+  async #forget(id: string): Promise<void> {
     const { store, backend } = await this.#open();
     const job = await this.getJob(id);
     if (!FINAL_STATUSES.has(job.status)) throw conflict(job, 'forgotten: cancel it first');
@@ -298,8 +321,7 @@ export class JobManager {
 
   /** Returns one page of jobs, newest first. @throws InputError if the cursor is invalid. */
   async listJobs(query: JobQuery = {}): Promise<JobPage> {
-    const { list } = await this.#open();
-    return list.page(query);
+    return this.#read('the list of jobs', ({ list }) => list.page(query));
   }
 
   /**
@@ -308,10 +330,11 @@ export class JobManager {
    * @throws JobNotFoundError if the job does not exist.
    */
   async getJobLogs(id: string, { tail = 100 }: JobLogOptions = {}): Promise<JobLogLine[]> {
-    const { store } = await this.#open();
     await this.getJob(id);
-    const lines = (await store.redis.command('LRANGE', store.keys.log(id), -Math.max(1, tail), -1)) as string[];
-    return lines.map(readLine);
+    const lines = await this.#read(`the log of job ${id}`, ({ store }) =>
+      store.redis.command('LRANGE', store.keys.log(id), -Math.max(1, tail), -1),
+    );
+    return (lines as string[]).map(readLine);
   }
 
   /**
@@ -322,10 +345,10 @@ export class JobManager {
    * @throws JobConflictError if the checkpoint cannot be parsed.
    */
   async getJobCheckpoint(id: string): Promise<JobCheckpoint> {
-    const { store } = await this.#open();
     const { status } = await this.getJob(id);
+    const { store } = await this.#open();
     const key = store.keys.checkpoint(id);
-    const text = (await store.redis.command('GET', key)) as string | null;
+    const text = (await this.#read(key, () => store.redis.command('GET', key))) as string | null;
     if (text === null) return { savedAt: null, data: null };
     try {
       return { savedAt: savedAtOf(key, text), data: readCheckpoint(key, text) };
@@ -351,7 +374,7 @@ export class JobManager {
 
   /** Returns the number of jobs per status, according to the job index. */
   async countJobs(): Promise<Readonly<Record<string, number>>> {
-    return (await this.#open()).list.counts();
+    return this.#read('the counts of jobs', ({ list }) => list.counts());
   }
 
   /**
@@ -359,6 +382,8 @@ export class JobManager {
    * `close` is called. Long-running servers should call this, but short scripts do not need to.
    */
   async start(): Promise<void> {
+    // Only the names of the keys may need a connection. The maintenance itself outlasts outages.
+    if (jobsRedis(await this.app.backend()).clusterPrefix === null) await this.#read('the jobs', async () => undefined);
     (await this.#open()).repair.start();
   }
 
@@ -375,9 +400,18 @@ export class JobManager {
 
   /** Stops the background maintenance. The Redis connections belong to the app and stay open. Idempotent. */
   async close(): Promise<void> {
-    const components = this.#components;
+    const stopping = this.#components?.then(({ repair }) => repair.stop());
     this.#components = undefined;
-    if (components !== undefined) await (await components).repair.stop();
+    // With a hash tag in the key prefix, opening waits for Redis.
+    if (stopping !== undefined) await withTimeout(CLOSING_MS, stopping);
+  }
+
+  #read<Result>(what: string, read: (components: Components) => Promise<Result>): Promise<Result> {
+    return unlessUnreachable(this, 'read', `cannot read ${what}`, () => this.#open().then(read));
+  }
+
+  #change<Result>(what: string, change: () => Promise<Result>): Promise<Result> {
+    return unlessUnreachable(this, 'change', `cannot ${what}`, change);
   }
 
   #open(): Promise<Components> {

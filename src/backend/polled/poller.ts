@@ -9,6 +9,7 @@ import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { PENDING } from '../../protocol/states.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { AwaitedResults, type Awaited } from '../awaited-results.ts';
+import { isBackendOutage } from '../retry.ts';
 
 const INITIAL_PAUSE_MS = 10;
 const MAX_PAUSE_MS = 500;
@@ -28,6 +29,7 @@ export class Poller extends AwaitedResults<TaskMeta> {
   #timer: NodeJS.Timeout | undefined;
   #timerAt = Infinity;
   #isReading = false;
+  #isFailing = false;
 
   constructor(fetchMany: FetchMany, logger: Logger) {
     super(logger);
@@ -51,6 +53,10 @@ export class Poller extends AwaitedResults<TaskMeta> {
     this.#timerAt = Infinity;
   }
 
+  protected override isDisconnected(): boolean {
+    return this.#isFailing;
+  }
+
   #wakeAt(time: number): void {
     if (this.#isReading || time >= this.#timerAt) return;
     clearTimeout(this.#timer);
@@ -68,8 +74,10 @@ export class Poller extends AwaitedResults<TaskMeta> {
     const due = [...this.#polls.values()].filter(({ dueAt, pauseMs }) => dueAt <= now + pauseMs / 4);
     try {
       const metas = await this.#fetchMany(due.map(({ awaited }) => awaited.id));
+      this.#isFailing = false;
       due.forEach((poll, at) => this.#handleRead(poll, metas[at] as TaskMeta | Error));
     } catch (error) {
+      this.#isFailing = isBackendOutage(error);
       // The backend could not be read. If a task was read successfully before, reuse its last state (`poll.last`) and
       // keep polling, so that the caller's wait survives the outage, as it would on the Redis backend. If this was the
       // task's first read, reject the wait with the error.

@@ -17,6 +17,8 @@ import type { ResultKeys } from './keys.ts';
 
 /** Maximum number of channels per SUBSCRIBE and of ids per read, so that no command blocks Redis for long. */
 const CHUNK = 500;
+/** A new connection does not count as missing for this long. */
+const OPENING_MS = 400;
 
 export interface ResultWaiterOptions<Meta extends HasStatus> {
   readonly keys: ResultKeys;
@@ -45,6 +47,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
   #stale = new Set<string>();
   #subscriber: SubscriberPort | null = null;
   #isConnected = false;
+  #openedAt = 0;
   #flushing: Promise<void> | null = null;
 
   constructor(options: ResultWaiterOptions<Meta>) {
@@ -71,6 +74,10 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
     this.#listening.delete(awaited);
     this.#stale.add(this.#options.keys.task(awaited.id));
     this.#schedule();
+  }
+
+  protected override isDisconnected(): boolean {
+    return this.#subscriber?.isReady === false && performance.now() - this.#openedAt >= OPENING_MS;
   }
 
   #schedule(): void {
@@ -125,6 +132,7 @@ export class ResultWaiter<Meta extends HasStatus> extends AwaitedResults<Meta> {
     if (this.#subscriber !== null) return this.#subscriber;
     const subscriber = this.#options.openSubscriber();
     this.#subscriber = subscriber;
+    this.#openedAt = performance.now();
     subscriber.onMessage((channel, payload) => void this.#onMessage(channel, payload));
     try {
       await subscriber.connect();

@@ -22,7 +22,7 @@ export function withRetries<T>(what: string, retryContext: RetryContext, operati
   );
 }
 
-class OutageTimeoutError extends BrokerConnectionError {}
+export class OutageTimeoutError extends BrokerConnectionError {}
 
 keepClassNames({ OutageTimeoutError });
 
@@ -35,7 +35,7 @@ const classify: RetryOptions['classify'] = (error) => ({
  * Resolves or rejects like `operation`, but also rejects if the connection stays down for `timeoutMs`. Without this,
  * the Redis client would keep the command queued and reconnect indefinitely.
  */
-function withOutageTimeout<T>(redis: RedisPort, timeoutMs: number, operation: Promise<T>): Promise<T> {
+export function withOutageTimeout<T>(redis: RedisPort, timeoutMs: number, operation: Promise<T>): Promise<T> {
   if (timeoutMs === Infinity) return operation;
   return new Promise<T>((resolve, reject) => {
     let timer: NodeJS.Timeout | undefined;

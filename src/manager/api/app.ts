@@ -5,6 +5,7 @@
 import express, { Router, type NextFunction, type Request, type Response } from 'express';
 import helmet from 'helmet';
 import type { JobManager } from '../manager.ts';
+import { servingManagers } from '../outages.ts';
 import { startRecording } from '../recording.ts';
 import { ConfigError, UnauthenticatedError } from '../../errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
@@ -65,6 +66,7 @@ export async function createApi(
   manager: JobManager,
   { examine = async () => [], enableEvents = false }: ApiOptions = {},
 ): Promise<Api> {
+  servingManagers.add(manager);
   const { config, logger } = manager.app;
   const authenticator = new Authenticator(config);
   authenticator.logAudienceWarning(logger);
