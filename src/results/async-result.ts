@@ -5,6 +5,7 @@
 import type { ResultTuple, TaskMeta } from '../protocol/result-meta.ts';
 import { FAILURE, PROPAGATE_STATES, READY_STATES, SUCCESS } from '../protocol/states.ts';
 import { TimeoutError } from '../errors.ts';
+import { findCurrentTask, REPORT_WAIT } from '../tasks/context/context.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { setTimeout } from '../util/async/timers.ts';
 import { unlessParentFails } from './parent-failures.ts';
@@ -59,6 +60,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
 
   /**
    * Waits for the task and returns its result. If the result is ignored, it waits until the timeout, unlike Celery.
+   * Inside a task it keeps the worker's slot, so use `task.call` there.
    *
    * @throws TaskError, or the class registered for it, if the task or one before it failed; TaskRevokedError if it was revoked;
    * TimeoutError; BackendError without a result backend.
@@ -77,6 +79,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
         ...(until === undefined ? {} : { signal: until }),
         ...(onUpdate === undefined ? {} : { onUpdate }),
       });
+      findCurrentTask()?.[REPORT_WAIT]?.(waiting);
       const meta = await this.#withTimeoutReason(this.#withLongWaitCheck(waiting, timeout), timeout);
       const value = valueOf(meta, this.#ports.errors);
       if (propagate && PROPAGATE_STATES.has(meta.status)) throw value;

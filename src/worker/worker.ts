@@ -29,6 +29,8 @@ import { onBackgroundError } from '../redis/base/background-errors.ts';
 import { Credit } from '../redis/memory/credit.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { ShutdownGuard } from './shutdown-guard.ts';
+import { ResultWaits } from './pool/base/result-waits.ts';
+import type { Request } from './request/request.ts';
 import { RunFence } from './pool/base/run-fence.ts';
 import { workerRuntime } from './pool/base/runtime.ts';
 import { createPool } from './pool/create.ts';
@@ -90,9 +92,16 @@ export class CoreWorker {
     const state = (this.state = new WorkerState(config));
     const broker = brokerSettings(config, 'read');
     const ports = { app, features, backend: () => this.#started.backend, events: () => this.#started.events };
+    const waits = new ResultWaits({
+      state,
+      logger,
+      slots: (): number => pool.concurrency,
+      queueSlots: queueConcurrency,
+    });
     const runtime = {
       ...workerRuntime({ ...ports, fence: new RunFence(() => this.#started) }),
       stopping: this.#stopController.signal,
+      countResultWait: (run: unknown, change: number) => waits.count(run as Request, change),
     };
     const pool = createPool({ ...options, name: options.pool, config, logger, runtime, running: () => state.active });
     this.#setup = { app, options, state, broker, credit: Credit.of(config), runtime, pool, queueRoom, compose };

@@ -60,6 +60,8 @@ export interface WorkerProcess {
   active: number | null;
   /** The time of that heartbeat, on its own clock. */
   activeAtMs?: number;
+  /** From that heartbeat: a task whose calls wait in `get()`, if all its slots do. */
+  blockedBy?: string | undefined;
   /** How many of those tasks it still finished. Set together with `tasks`. */
   finishedActive?: number;
   /** Set shortly after it has left. */

@@ -110,7 +110,10 @@ export class Health {
       servers: () => this.#servers(),
       queues: async () => this.#queues(discovery, (await past.catch(() => null))?.workers ?? []),
       tasks: async () => ({ drops: await drops, ...(await this.#tasks(await past, await records)) }),
-      workers: async () => ({ deaths: await deaths, clocks: clocksOf((await past).workers) }),
+      workers: async () => {
+        const { workers } = await past;
+        return { workers, deaths: await deaths, clocks: clocksOf(workers) };
+      },
       chords: async () => ({
         hungChords: await hungChords(app, await past, await deaths),
         strandedChords: await this.#stranded

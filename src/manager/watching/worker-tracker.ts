@@ -10,9 +10,10 @@ import { randomUUID } from 'node:crypto';
 import { mayBeAlive } from '../../broker/places/members.ts';
 import { intervalIn, maxSilenceMs, RedisLatency } from '../../events/heartbeats.ts';
 import type { ReceivedEvent } from '../../events/receiver.ts';
-import { eventTimeMs } from '../../features/history/changes.ts';
+import { eventTimeMs, MAX_NAME_LENGTH } from '../../features/history/changes.ts';
 import { ROSTER_MAX_AGE_MS, type Departure, type WorkerProcess } from '../../features/history/roster.ts';
 import type { Fleet } from '../../operations/base/fleet.ts';
+import { textOrNull } from '../../util/values/text-or-null.ts';
 import { ClockOffset } from './clock-offset.ts';
 
 /** Process details from a worker's reply to `stats`. */
@@ -132,8 +133,10 @@ export class WorkerTracker {
     }
     if (typeof software === 'string') process.language = software === 'celeriac' ? 'node' : 'python';
     // The event that the command `heartbeat` causes has no count, and promises no further events.
-    if (Number.isSafeInteger(active) && intervalIn(freq) !== null)
-      Object.assign(process, { active, activeAtMs: eventTimeMs(event), heartbeatSeconds: freq });
+    if (Number.isSafeInteger(active) && intervalIn(freq) !== null) {
+      const blockedBy = textOrNull(event['celeriac_blocked_by'])?.slice(0, MAX_NAME_LENGTH);
+      Object.assign(process, { active, activeAtMs: eventTimeMs(event), heartbeatSeconds: freq, blockedBy });
+    }
     this.#compareClocks(process, event);
     this.#seen(process, atMs);
     if (type === 'worker-offline') process.status = 'stopped';

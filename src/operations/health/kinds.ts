@@ -27,6 +27,7 @@ export const CONDITION_KINDS = [
   'lost-worker',
   'crashing-worker',
   'failing-worker',
+  'blocked-worker',
   'no-events',
   'wrong-clock',
   // The subject is a periodic task.

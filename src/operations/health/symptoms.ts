@@ -26,6 +26,8 @@ export interface Symptoms {
   readonly unseenJobs?: readonly UnseenJob[];
   /** The latest first. */
   readonly unstoredResults?: readonly UnstoredResult[];
+  /** The worker processes that run or have recently left. */
+  readonly workers?: readonly Pick<WorkerProcess, 'name' | 'status' | 'active' | 'blockedBy'>[];
   readonly clocks?: readonly WorkerClock[];
   /** The oldest first. */
   readonly drops?: readonly Drop[];

@@ -51,6 +51,8 @@ export interface TaskRuntime<App = unknown> {
   assertStorable(request: TaskRequest, value: unknown): void;
   /** Sends a monitoring event. `fields` includes the task's `uuid`. */
   sendEvent(type: string, fields: Readonly<Record<string, unknown>>): Promise<void>;
+  /** Reports that a run has begun (1) or ended (-1) a wait for a result. It is missing for runs without a worker. */
+  countResultWait?(run: unknown, change: 1 | -1): void;
   /** Implements `replace` and `addToChord`. If it is missing, both methods throw. */
   readonly canvas?: TaskCanvas;
   /** Aborted when the worker begins to stop. It is missing for runs without a worker. */
@@ -93,6 +95,9 @@ export interface TaskIdentity {
   };
 }
 
+/** The key of a context's method that reports a wait for a result. It is the same in every installed copy of this package. */
+export const REPORT_WAIT = Symbol.for('celeriac.reportWait');
+
 /** Returns what a context was created from, for the members that features add to it. */
 export let partsOf: (context: CoreContext) => {
   readonly task: TaskIdentity;
@@ -112,6 +117,8 @@ export class CoreContext<App = unknown> extends TaskAttributes {
   readonly #controller: AbortController;
   readonly #raw: string | undefined;
   readonly #run: unknown;
+  /** The task in whose slot an eager or direct call runs. */
+  readonly #caller: CoreContext | undefined;
   #outages: Outages | undefined;
   #values: KeyValue | undefined;
   #logger: TaskLogger | undefined;
@@ -148,7 +155,18 @@ export class CoreContext<App = unknown> extends TaskAttributes {
     this.#controller = controller;
     this.#raw = raw;
     this.#run = run;
-    if ((request.isEager || request.calledDirectly) && !isWorkerCode()) callsOfProgram.add(this);
+    if (!request.isEager && !request.calledDirectly) return;
+    this.#caller = findCurrentTask();
+    if (!isWorkerCode()) callsOfProgram.add(this);
+  }
+
+  /** Reports to the worker that the run's slot is in use until `waiting` has settled. @internal */
+  [REPORT_WAIT](waiting: Promise<unknown>): void {
+    this.#caller?.[REPORT_WAIT]?.(waiting);
+    if (this.#run === undefined) return;
+    const end = (): void => this.#runtime.countResultWait?.(this.#run, -1);
+    this.#runtime.countResultWait?.(this.#run, 1);
+    waiting.then(end, end);
   }
 
   /** The task's registered name. */

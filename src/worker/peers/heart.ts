@@ -86,6 +86,7 @@ export class Heart {
       processed: state.processed,
       loadavg: loadavg().map((load) => Math.round(load * 100) / 100),
       ...SOFTWARE,
+      ...(state.blockedBy !== undefined && { celeriac_blocked_by: state.blockedBy }),
     });
   }
 }

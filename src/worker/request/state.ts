@@ -30,6 +30,8 @@ export class WorkerState {
   readonly successful: LimitedSet;
   /** The number of accepted tasks, by task name. */
   readonly totals = new Map<string, number>();
+  /** Set while every slot, of the worker or of one queue, waits in `get()`: the name of one of those tasks. */
+  blockedBy: string | undefined;
 
   constructor(config: Config) {
     this.revoked = new LimitedSet(config.workerRevokesMax, config.workerRevokeExpires, monotonicSeconds);

@@ -20,6 +20,7 @@ import type {
 
 type Case = [name: string, symptoms: Partial<Symptoms>, conditions: string];
 
+const IN_GET = { name: 'a@h', active: 2, blockedBy: 'quote' };
 const nowMs = 1e12;
 const ago = (seconds: number): number => nowMs - seconds * 1000;
 const derive = (symptoms: Partial<Symptoms>) => deriveConditions({ nowMs, ...symptoms });
@@ -253,6 +254,8 @@ test.each<Case>([
   ['a death long ago', { deaths: [death(3600, false)] }, 'info lost-worker'],
   ['repeated deaths', { deaths: [death(10), death(60), death(200)] }, 'critical crashing-worker'],
 
+  ['slots that wait in get()', { workers: [{ ...IN_GET, status: 'online' }] }, 'warning blocked-worker'],
+  ['slots that waited in get() on a stopped worker', { workers: [{ ...IN_GET, status: 'stopped' }] }, ''],
   ['a clock that is seconds off', { clocks: [{ name: 'a@h', offsetMs: 25_000 }] }, ''],
   [
     'clocks that are minutes off',

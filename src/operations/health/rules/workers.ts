@@ -1,4 +1,4 @@
-/** The conditions of workers: deaths, the chords that they have broken, wrong clocks, and missing events or results. */
+/** The conditions of workers: deaths, blocked slots, the chords that they have broken, wrong clocks, and missing events or results. */
 import { pluralize } from '../../../util/values/pluralize.ts';
 import { condition, extentOf, ranked, taskCount, type Condition, type Count } from '../condition.ts';
 import type { Death, HungChord, StrandedChord, Symptoms, WorkerClock } from '../symptoms.ts';
@@ -22,6 +22,7 @@ export function workerConditions(symptoms: Symptoms): Condition[] {
     ...chords.slice(0, THRESHOLDS.maxChords),
     ...moreChords(chords.slice(THRESHOLDS.maxChords)),
     ...stranded(strandedChords, nowMs),
+    ...blockedWorkers(symptoms),
     ...wrongClocks(symptoms.clocks ?? []),
     ...missingResults(symptoms),
     ...withoutEvents.map((subject) =>
@@ -34,6 +35,18 @@ export function workerConditions(symptoms: Symptoms): Condition[] {
       }),
     ),
   ];
+}
+
+function blockedWorkers({ workers = [] }: Symptoms): Condition[] {
+  return workers.flatMap(({ name, status, active, blockedBy }) =>
+    status !== 'online' || blockedBy === undefined
+      ? []
+      : condition('blocked-worker', 'warning', {
+          ...{ subject: name, affected: active },
+          summary: `Tasks such as ${blockedBy} wait in get() in every slot that worker ${name} has for them`,
+          next: 'replace get() in those tasks with task.call, which frees the slot. Until then, add slots, or run the awaited tasks on a queue and a worker of their own',
+        }),
+  );
 }
 
 function wrongClocks(clocks: readonly WorkerClock[]): Condition[] {

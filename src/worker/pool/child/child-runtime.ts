@@ -63,6 +63,8 @@ export function childRuntime({ app, features, logger, calls, runOf }: ChildRunti
       const call: Call = { verb: 'state', run: runOf(request), taskId, state, children: request.children ?? [] };
       await calls.make(call, dumps(meta));
     },
+    countResultWait: (run, change) =>
+      void calls.make({ verb: 'wait', run: Number(run), change }).catch(() => undefined),
     sendEvent: async (type, fields) => {
       await calls.make({ verb: 'event', type }, dumps(fields));
     },

@@ -76,6 +76,11 @@ export class ChildCalls {
       case 'event':
         await runtime.sendEvent(call.type, loads(body) as Readonly<Record<string, unknown>>);
         return null;
+      case 'wait': {
+        const request = this.#options.requestOf(call.run);
+        if (request !== undefined) runtime.countResultWait?.(request, call.change);
+        return null;
+      }
       case 'value':
         if (!KEY_VALUE_METHODS.includes(call.method)) throw new IllegalStateError(`there is no ${call.method}`);
         return callKeyValue(await runtime.values(this.#options.requestOf(call.run)), call.method, call.args);

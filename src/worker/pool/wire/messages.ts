@@ -87,6 +87,7 @@ export type Call =
       readonly children: readonly ResultTuple[];
     }
   | { readonly verb: 'event'; readonly type: string }
+  | { readonly verb: 'wait'; readonly run: number; readonly change: 1 | -1 }
   /** `run` is 0 for an operation that belongs to no run. */
   | {
       readonly verb: 'value';
