@@ -62,7 +62,7 @@ export interface Job {
    * of the job that continues it.
    */
   readonly progress: JobProgress | null;
-  /** The last 1,000 steps that the job has started. Empty in job lists, and once the job is completed or cancelled. */
+  /** The last 1,000 steps that the job has started, or 100 once it is completed. Empty in job lists, and for a cancelled job. */
   readonly steps?: readonly JobStep[];
   /** The waits of a running job while it is suspended, snoozed or about to be retried. Otherwise null. */
   readonly waiting?: JobWaiting | null;

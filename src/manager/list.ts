@@ -1,5 +1,5 @@
 /**
- * Lists jobs page by page. The job index has a sorted set of job ids for each status, type, user and task. A query
+ * Lists jobs page by page. The job index has a sorted set of job ids for each status, type, user, task and wait. A query
  * scans the smallest set that it filters by, newest first, and reads each job found. The job's own keys are the source
  * of truth. If the index is stale, the job is omitted and its index entry is corrected, or removed if the job no longer
  * exists.
@@ -9,6 +9,8 @@ import { InputError, RedisReplyError } from '../errors.ts';
 import { FIRST_CURSOR, type IndexPlace } from '../features/jobs/store/job-index.ts';
 import { JOB_STATUSES, type JobStatus } from '../features/jobs/store/status.ts';
 import type { JobStore } from '../features/jobs/store/store.ts';
+import { WaitIndex } from '../features/jobs/store/wait-index.ts';
+import { WAIT_KINDS, type WaitingStep } from '../protocol/waits.ts';
 import { isOutage } from '../redis/base/classify-error.ts';
 import { indexEntryOf, type Job } from './job.ts';
 import type { JobReader } from './reader.ts';
@@ -24,6 +26,10 @@ export interface JobQuery {
   readonly userId?: string;
   /** Lists only jobs of the task with this name. */
   readonly taskName?: string;
+  /** Lists only suspended jobs with a step that waits for a `value`, for a `call`, or in a `sleep`. */
+  readonly waitsFor?: WaitingStep['kind'];
+  /** Lists only suspended jobs in which the step with this name waits. With `waitsFor`, one step must match both. */
+  readonly waitingStep?: string;
   /** If true, lists only finished jobs that were restarted. If false, excludes those jobs. */
   readonly isRestarted?: boolean;
   /** Lists only jobs created at or after this time. */
@@ -78,16 +84,20 @@ interface ScanRange {
 
 export class JobList {
   readonly #ports: JobListPorts;
+  readonly #waits: WaitIndex;
 
   constructor(ports: JobListPorts) {
     this.#ports = ports;
+    this.#waits = new WaitIndex(ports.store);
   }
 
   async page(query: JobQuery): Promise<JobPage> {
     const { reader, repair, store } = this.#ports;
     const limit = Math.min(MAX_PAGE_SIZE, Math.max(1, Math.trunc(query.limit ?? 100)));
     let behind = startOf(query);
+    checkWaitKind(query);
     if (query.cursor == null) await repair.requestScan();
+    if (query.cursor == null && isByWait(query)) await this.#waits.complete().catch(ignoreRefusal);
     if (query.status !== undefined) await repair.refreshUnfinished().catch(ignoreRefusal);
     const sets = await this.#sets(query);
     const lowest = query.since?.getTime() ?? MIN_DATE_MS;
@@ -109,7 +119,9 @@ export class JobList {
         const existing = read.jobs.filter((job) => job !== null);
         const stale = existing.filter((job) => query.status !== undefined && job.status !== query.status);
         await store.index.put(stale.map((job) => indexEntryOf(job))).catch(ignoreRefusal);
-        jobs.push(...existing.filter((job) => matches(job, query)));
+        const woken = existing.flatMap((job) => (matchesWait(job, query) ? [] : job.jobId));
+        await this.#waits.dropStale(query, woken).catch(ignoreRefusal);
+        jobs.push(...existing.filter((job) => matches(job, query) && matchesWait(job, query)));
         at += first.length;
         bytes += read.bytes;
         if (bytes < PAGE_BYTES || at === found.length) continue;
@@ -159,7 +171,7 @@ export class JobList {
   /** Returns the index sets that a job must be in to match the query, smallest first. */
   async #sets(query: JobQuery): Promise<string[]> {
     const { redis, index } = this.#ports.store;
-    const sets = index.setsOf(query);
+    const sets = [...index.setsOf(query), ...this.#waits.setsOf(query)];
     if (sets.length === 1) return sets;
     const sizes = (await redis.pipeline(sets.map((set) => ['ZCARD', set] as const))).map(Number);
     return sets
@@ -182,6 +194,22 @@ function matches(job: Job, { status, jobType, userId, taskName, isRestarted }: J
     (taskName === undefined || job.taskName === taskName) &&
     (isRestarted === undefined || (job.restartedAs !== null) === isRestarted)
   );
+}
+
+function isByWait({ waitsFor, waitingStep }: JobQuery): boolean {
+  return waitsFor !== undefined || waitingStep !== undefined;
+}
+
+function matchesWait({ waiting }: Job, query: JobQuery): boolean {
+  const isMatch = ({ kind, name }: WaitingStep): boolean =>
+    (query.waitsFor ?? kind) === kind && (query.waitingStep ?? name) === name;
+  return !isByWait(query) || waiting?.steps.some(isMatch) === true;
+}
+
+function checkWaitKind({ waitsFor }: JobQuery): void {
+  if (waitsFor === undefined || WAIT_KINDS.includes(waitsFor)) return;
+  const message = `must be one of ${WAIT_KINDS.join(', ')}`;
+  throw new InputError(`waitsFor ${message}`, [{ path: 'waitsFor', message }]);
 }
 
 function startOf({ cursor, until }: JobQuery): IndexPlace {

@@ -319,7 +319,7 @@ export class JobManager {
     await forgetJob(store, backend, stored);
   }
 
-  /** Returns one page of jobs, newest first. @throws InputError if the cursor is invalid. */
+  /** Returns one page of jobs, newest first. @throws InputError if the cursor or `waitsFor` is invalid. */
   async listJobs(query: JobQuery = {}): Promise<JobPage> {
     return this.#read('the list of jobs', ({ list }) => list.page(query));
   }

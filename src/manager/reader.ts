@@ -11,6 +11,7 @@ import { jobOf, type Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
 import type { Members } from '../features/jobs/store/members.ts';
 import { readSteps, shownStep } from '../features/jobs/store/journal-fields.ts';
+import { readKeptSteps } from '../features/jobs/store/kept-steps.ts';
 
 export interface JobReaderPorts {
   readonly store: JobStore;
@@ -72,7 +73,9 @@ export class JobReader {
 
   async #withSteps(id: string): Promise<Job | null> {
     const job = await this.#chunker.add(id);
-    if (job === null || job.status === 'completed' || job.status === 'cancelled') return job;
+    if (job === null || job.status === 'cancelled') return job;
+    if (job.status === 'completed')
+      return job.resumedAs === null ? { ...job, steps: await readKeptSteps(this.#ports.store, id) } : job;
     const steps = (await readSteps(this.#ports.store, id)) ?? [];
     return { ...job, steps: steps.map((step) => shownStep(step, job.worker !== null)) };
   }

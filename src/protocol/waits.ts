@@ -11,6 +11,8 @@ import { asciiString, setRedelivered } from './redelivery.ts';
 import { setMembers } from './set-header.ts';
 import { isoformat } from './values/iso8601.ts';
 
+export const WAIT_KINDS = ['call', 'sleep', 'value'] as const;
+
 /** A step that waits. */
 export interface WaitingStep {
   /** The name of the step. */

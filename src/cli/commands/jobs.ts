@@ -10,6 +10,7 @@ import { exportCommand, importCommand } from './jobs-archive.ts';
 import { withJobs } from './with-jobs.ts';
 import type { JobStep } from '../../features/jobs/store/journal-fields.ts';
 import type { JobWaiting } from '../../features/jobs/store/job-waiting.ts';
+import { WAIT_KINDS, type WaitingStep } from '../../protocol/waits.ts';
 
 interface JsonFlag {
   readonly json?: boolean;
@@ -20,6 +21,8 @@ interface ListFlags extends JsonFlag {
   readonly jobType?: string;
   readonly task?: string;
   readonly user?: string;
+  readonly waitsFor?: WaitingStep['kind'];
+  readonly waitingStep?: string;
   readonly notRestarted?: boolean;
   readonly since?: Date;
   readonly until?: Date;
@@ -28,6 +31,7 @@ interface ListFlags extends JsonFlag {
   readonly cursor?: string;
 }
 
+const MAX_LISTED_WAITS = 3;
 const EXAMPLE_ID = '4f1b4c4e-06d5-4d59-9b07-a1a1b3b4f1a5';
 
 export function jobsCommand(): Command {
@@ -76,6 +80,8 @@ function listCommand(): Command {
     .option('--job-type <type>', 'only jobs of this type')
     .option('--task <name>', 'only jobs of this task')
     .option('--user <id>', 'only jobs of this user')
+    .option('--waits-for <kind>', `only suspended jobs with such a wait: ${WAIT_KINDS.join(', ')}`, oneOf(WAIT_KINDS))
+    .option('--waiting-step <name>', 'only suspended jobs in which this step waits')
     .option('--not-restarted', 'exclude jobs that were restarted after they finished')
     .option('--since <time>', 'created at this time or later (ISO 8601, or 1h for an hour ago)', pastDateTime)
     .option('--until <time>', 'created before this time (ISO 8601, or 1h)', pastDateTime)
@@ -86,6 +92,7 @@ function listCommand(): Command {
     .addHelpText(
       'after',
       '\nExamples:\n  $ celeriac -A ./tasks.mjs jobs list --status failed --job-type report --limit 20' +
+        '\n  $ celeriac -A ./tasks.mjs jobs list --waits-for value --waiting-step approval' +
         "\n  $ celeriac -A ./tasks.mjs jobs list --json | jq -r '.jobs[].job_id'\n",
     )
     .action(async (flags: ListFlags, command: Command) => {
@@ -230,16 +237,18 @@ async function readLog(
   return { lines: lines.slice(-tail), notes };
 }
 
-function formatJob({ jobId, status, createdAt, taskName, jobType, userId }: Job): string {
+function formatJob({ jobId, status, createdAt, taskName, jobType, userId, waiting }: Job): string {
   const more = [jobType === null ? '' : `type=${jobType}`, userId === null ? '' : `user=${userId}`];
-  return [jobId, status.padEnd(9), (createdAt ?? '').padEnd(32), taskName ?? '', ...more]
+  const waits = waiting == null ? '' : formatWaiting(waiting, MAX_LISTED_WAITS);
+  return [jobId, status.padEnd(9), (createdAt ?? '').padEnd(32), taskName ?? '', ...more, waits]
     .map(printable)
     .join('  ')
     .trimEnd();
 }
 
-function formatWaiting({ steps, until }: JobWaiting): string {
-  const names = steps.map(({ name, kind }) => `${name} (${kind})`).join(', ');
+function formatWaiting({ steps, until }: JobWaiting, maxSteps = Infinity): string {
+  const named = steps.slice(0, maxSteps).map(({ name, kind }) => `${name} (${kind})`);
+  const names = [...named, ...(steps.length > maxSteps ? ['...'] : [])].join(', ');
   return printable(`waiting: ${names || 'for its next attempt'}${until === null ? '' : `, until ${until}`}`);
 }
 

@@ -59,7 +59,9 @@ export const JobDocument = z
           parent: z.string().optional().describe('The name of the step around this one'),
         }),
       )
-      .describe('The last 1,000 started steps. Empty in lists, and once the job is completed or cancelled'),
+      .describe(
+        'The last 1,000 started steps, or 100 once the job is completed. Empty in lists, and for a cancelled job',
+      ),
     waiting: z
       .object({
         steps: waitingSteps.describe('The first 100 steps that wait. Empty after a retry or a snooze'),

@@ -1,6 +1,7 @@
 /** Schemas of the requests to the `/jobs` routes, and the conversion of a job to its JSON form. */
 import { z } from 'zod';
 import { JOB_STATUSES } from '../../features/jobs/store/status.ts';
+import { WAIT_KINDS } from '../../protocol/waits.ts';
 import type { Job } from '../job.ts';
 import { CURSOR } from '../list.ts';
 import { anyObject, type JobDocument } from './documents.ts';
@@ -72,6 +73,8 @@ export const ListQuery = z.strictObject({
   status: z.enum(JOB_STATUSES).optional(),
   job_type: name.optional(),
   task_name: name.optional().describe('The full name of a task'),
+  waits_for: z.enum(WAIT_KINDS).optional().describe('Only suspended jobs with a step that has this kind of wait'),
+  waiting_step: z.string().min(1).optional().describe('Only suspended jobs in which the step with this name waits'),
   restarted: z.enum(['true', 'false']).optional().describe('If false, excludes finished jobs that were restarted'),
   user_id: z.string().min(1).max(255).optional().describe('Only for admins. Others see their own jobs'),
   since: queryTime.optional().describe('Created at this time or later'),

@@ -75,7 +75,7 @@ export interface JobStep {
   readonly attempts: number;
   /** Seconds that the last attempt took, including its waits, or null if its end was not recorded. */
   readonly duration: number | null;
-  /** The error of a failed step, as `Type: message`, otherwise null. */
+  /** The error of a failed step, as `Type: message`. Null for other steps, and once the job is completed. */
   readonly error: string | null;
   /** For a step that runs another task, the id of its last call. */
   readonly taskId?: string;

@@ -120,15 +120,17 @@ export class JobKeys {
 
   /**
    * Returns the key of an index set, which contains job ids scored by creation time. There is a set of `all` jobs, and
-   * one per `status`, `type`, `user` and `task`. The other keys are:
+   * one per `status`, `type`, `user` and `task`. Suspended jobs are also in one per kind of their `waits`, and one per name
+   * of a waiting `step` (wait-index.ts). The other keys are:
    *
    * - `stopping`: set of the jobs that were canceled but may still be running.
    * - `has-tasks`: marker that the per-task sets are complete. Older releases do not write those sets.
+   * - `has-waits`: marker that a list has recently completed the sets of waits.
    * - `pruned`: marker that a worker has recently removed expired jobs.
    * - `results-kept`: marker that a worker has recently renewed the results that paused jobs wait for.
    */
-  index(by: 'all' | 'stopping' | 'has-tasks' | 'pruned' | 'results-kept'): string;
-  index(by: 'status' | 'type' | 'user' | 'task', value: string): string;
+  index(by: 'all' | 'stopping' | 'has-tasks' | 'has-waits' | 'pruned' | 'results-kept'): string;
+  index(by: 'status' | 'type' | 'user' | 'task' | 'waits' | 'step', value: string): string;
   index(by: string, value?: string): string {
     return this.#own(`jobs:${value === undefined ? by : `${by}:${value}`}`);
   }

@@ -28,10 +28,10 @@ export async function pruneIndex(store: JobStore, backend: Backend, signal?: Abo
     }
   };
   await prune(keys.index('all'), Date.now(), (ids) => expiredOf(store, backend, ids));
-  // Now remove the same ids from the sets that list jobs by type, user and task. An expired job's type, user and task
+  // Now remove the same ids from the sets that list jobs by type, user, task and wait. These facts of an expired job
   // are no longer stored anywhere, so scan all these sets for old ids that are missing from the set of all jobs.
   const oldMs = Date.now() - keys.settings.metaSeconds * 1000;
-  const prefixes = (['type', 'user', 'task'] as const).map((by) => keys.index(by, ''));
+  const prefixes = (['type', 'user', 'task', 'waits', 'step'] as const).map((by) => keys.index(by, ''));
   for await (const sets of keysWithPrefixes(store, prefixes, signal)) {
     commands += 1;
     for (const set of sets) await prune(set, oldMs, (ids) => index.unlisted(ids));

@@ -186,6 +186,8 @@ export const FIELD = {
   lastProgress: 'last_progress',
   /** The job's waits after a suspension, snooze or retry (job-waiting.ts). Its next start deletes them. */
   waiting: 'waiting',
+  /** The latest steps of a completed job (kept-steps.ts). */
+  steps: 'steps',
 } as const;
 
 /** The parsed fields of the hash `celeriac:job:<id>`, except for the message, which may be large. */

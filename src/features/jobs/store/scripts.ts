@@ -93,6 +93,7 @@ export const WAIT = defineScript({
       keys.checkpoint(id),
       keys.results(id),
       state.key,
+      keys.indexPrefix,
       keys.meta(id),
       keys.pause(id),
       keys.log(id),
@@ -103,6 +104,7 @@ export const WAIT = defineScript({
       ...[keys.settings.metaSeconds, keys.settings.checkpointSeconds, state.seconds].map((seconds) =>
         ttlAfter(dueMs, seconds),
       ),
+      id,
     ],
   }),
   reply: reply.ignored,
@@ -111,8 +113,8 @@ export const WAIT = defineScript({
 export const SHELVE = defineScript({
   file: 'features/jobs/store/lua/job-shelve.lua',
   call: (keys: JobKeys, id: string, job: Readonly<Record<'time' | 'message' | 'checkpoint', string>>) => ({
-    keys: [keys.record(id), keys.pause(id), keys.checkpoint(id), keys.meta(id), keys.results(id)],
-    args: [job.time, job.message, job.checkpoint],
+    keys: [keys.record(id), keys.pause(id), keys.checkpoint(id), keys.meta(id), keys.results(id), keys.indexPrefix],
+    args: [job.time, job.message, job.checkpoint, id],
   }),
   reply: reply.text as reply.Reader<ShelveResult>,
 });

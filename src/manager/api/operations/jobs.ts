@@ -202,6 +202,8 @@ async function list({ manager, request, input }: Call<z.output<typeof ListQuery>
     ...(status === undefined ? {} : { status }),
     ...(jobType === undefined ? {} : { jobType }),
     ...(taskName === undefined ? {} : { taskName }),
+    ...(input.waits_for === undefined ? {} : { waitsFor: input.waits_for }),
+    ...(input.waiting_step === undefined ? {} : { waitingStep: input.waiting_step }),
     ...(restarted === undefined ? {} : { isRestarted: restarted === 'true' }),
     ...(userId === undefined ? {} : { userId }),
     ...(since === undefined ? {} : { since: new Date(since) }),

@@ -7,6 +7,8 @@
 -- Reply  'done', or the snapshot
 --- @include "features/jobs/store/lua/transition.lua"
 --- @include "backend/redis/lua/progress-of-call.lua"
+--- @include "features/jobs/store/lua/index-waits.lua"
+--- @include "features/jobs/store/lua/keep-steps.lua"
 
 if not is_known then return snapshot() end
 local checkpoint, results, status = KEYS[6], KEYS[7], ARGV[12]
@@ -19,6 +21,7 @@ end
 redis.call('DEL', FLAG)
 -- The job ends even if another program has overwritten its record.
 redis.pcall('HSET', RECORD, 'ended', '1', 'ended_as', status, 'ended_at', ARGV[13])
+if status ~= 'completed' then index_waits(INDEX, ARGV[5], redis.pcall('HGET', RECORD, 'waiting'), false) end
 redis.pcall('HDEL', RECORD, 'held_at', 'instance', 'worker', 'acks_late', 'succeeding', 'waiting')
 redis.call('EXPIRE', RECORD, SECONDS)
 index_job(INDEX, 5)
@@ -27,6 +30,9 @@ if redis.call('EXISTS', checkpoint, results) == 0 then return 'done' end
 redis.call('EXPIRE', checkpoint, ARGV[14])
 redis.call('EXPIRE', results, ARGV[14])
 -- A failed job keeps its progress, because it can be resumed from there.
-if status == 'completed' then clear_progress(checkpoint, results, (locate_progress(results, ARGV[15])))
+if status == 'completed' then
+  local prefix = locate_progress(results, ARGV[15])
+  keep_steps(RECORD, results, prefix)
+  clear_progress(checkpoint, results, prefix)
 elseif status ~= 'failed' then redis.call('DEL', checkpoint, results) end
 return 'done'

@@ -1,16 +1,18 @@
 -- Stores the message of a job that has stopped for a pause in its record (`celeriac:job:<id>`), and removes the TTL
 -- from all keys that are needed to resume it.
 --
--- KEYS   1 record, 2 pause flag, 3 checkpoint, 4 meta, 5 item results
--- ARGV   1 the current time, 2 the message, 3 the checkpoint to store if the job has not saved one
+-- KEYS   1 record, 2 pause flag, 3 checkpoint, 4 meta, 5 item results, 6 the prefix of the index
+-- ARGV   1 the current time, 2 the message, 3 the checkpoint to store if the job has not saved one, 4 the id
 -- Reply  'shelved', 'copy', 'cancelled' or 'runs on' (see ShelveResult in scripts.ts)
 --- @include "features/jobs/store/lua/is-cancelled.lua"
 --- @include "features/jobs/store/lua/has-progress.lua"
+--- @include "features/jobs/store/lua/index-waits.lua"
 
 if redis.call('HEXISTS', KEYS[1], 'resumed_as') == 1 then return 'copy' end
 if is_cancelled(KEYS[4]) then return 'cancelled' end
 if redis.call('HDEL', KEYS[1], 'unpaused') == 1 and redis.call('EXISTS', KEYS[2]) == 0 then return 'runs on' end
 redis.call('HSET', KEYS[1], 'message', ARGV[2], 'held_at', ARGV[1])
+index_waits(KEYS[6], ARGV[4], redis.call('HGET', KEYS[1], 'waiting'), false)
 redis.call('HDEL', KEYS[1], 'instance', 'worker', 'acks_late', 'message_z', 'ended', 'ended_as', 'ended_at', 'waiting')
 -- Set the pause flag again, now without a TTL, because a pause can last indefinitely. celeriac recognizes a paused job
 -- by the `held_at` field set above, but Python job managers know only this flag.

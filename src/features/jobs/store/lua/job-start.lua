@@ -6,11 +6,12 @@
 --        18 value, unless the caller knows that it is stored
 -- Reply  a StartResult (../transitions.ts), 'blank' for a job that has started and has no journal, or the snapshot
 --- @include "features/jobs/store/lua/transition.lua"
+--- @include "features/jobs/store/lua/index-waits.lua"
 
 if not is_known then return snapshot() end
 if stored[3] == '1' or ARGV[12] == 'paused' then return 'paused' end
-local held_at, resumed_as, ended, started_at =
-  unpack(redis.call('HMGET', RECORD, 'held_at', 'resumed_as', 'ended', 'started_at'))
+local held_at, resumed_as, ended, started_at, waiting =
+  unpack(redis.call('HMGET', RECORD, 'held_at', 'resumed_as', 'ended', 'started_at', 'waiting'))
 if held_at then return 'paused' end
 if resumed_as then return 'copy' end
 if ARGV[12] == 'cancelled' then return 'cancelled' end
@@ -27,7 +28,8 @@ if needs_message then
   redis.call('HSET', RECORD, ARGV[17], ARGV[18])
 end
 redis.call('HDEL', RECORD, 'waits_since', 'succeeding', 'ended', 'ended_as', 'ended_at', 'unpaused', 'restarted_as',
-  'restart_sent', 'waiting')
+  'restart_sent', 'waiting', 'steps')
+index_waits(INDEX, ARGV[5], waiting, false)
 redis.call('EXPIRE', RECORD, SECONDS)
 write_status()
 return redis.call('EXISTS', KEYS[6]) == 0 and 'blank' or 'started'

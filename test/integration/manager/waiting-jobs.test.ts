@@ -1,0 +1,151 @@
+/** An operator finds waiting jobs, follows them to their children, and reads their steps. */
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { pruneIndex } from '../../../src/features/jobs/store/pruning.ts';
+import { STANDARD_KEYS as keys } from '../../../src/features/jobs/store/keys.ts';
+import { InputError, type Celeriac, type JobManager, type JobQuery } from '../../../src/index.ts';
+import { useRedis } from '../../support/fixture.ts';
+import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
+import { until } from '../../support/until.ts';
+import { testWorker } from '../../support/worker.ts';
+
+const server = useRedis();
+const JOB = { bind: true, job: true } as const;
+let url: string;
+let api: JobApi;
+let app: Celeriac;
+let manager: JobManager;
+
+beforeEach(async () => {
+  url = server.freshDb();
+  api = await startJobApi(url);
+  ({ app, manager } = api);
+  app.task('ask', JOB, async (task, ...names: string[]) => {
+    for (const name of names) await task.waitFor(name);
+  });
+});
+
+const work = () => testWorker(app, { concurrency: 4 }).start();
+const waitsIn = (id: string, name: string): Promise<void> =>
+  until(`step ${name}`, async () => (await manager.getJob(id)).waiting?.steps[0]?.name === name);
+const ended = (id: string): Promise<void> =>
+  until('the end', async () => (await app.broker.command('HEXISTS', keys.record(id), 'ended')) === 1);
+const listed = async (query: JobQuery): Promise<string[]> =>
+  (await manager.listJobs(query)).jobs.map(({ jobId }) => jobId).sort();
+
+async function waitSets(): Promise<string[]> {
+  const found = await Promise.all(
+    (['waits', 'step'] as const).map((by) => app.broker.command('KEYS', keys.index(by, '*'))),
+  );
+  return (found.flat() as string[]).map((key) => key.slice(keys.indexPrefix.length)).sort();
+}
+
+async function ask(jobId: string, names: string[], userId = 'alice'): Promise<void> {
+  await manager.createJob('ask', { jobId, userId, args: names });
+  await waitsIn(jobId, names[0] as string);
+}
+
+describe('a list by waits', () => {
+  test('finds jobs by the kind of a wait and by the name of its step', async () => {
+    const odd = '"kind":"sleep" {é} *\n';
+    app.task('both', JOB, (task) =>
+      Promise.all([task.sleep('approval', 3600), task.call('pack', app.signature('pack').set({ queue: 'nobody' }))]),
+    );
+    await work();
+    await manager.createJob('both', { jobId: 'both' });
+    await Promise.all([ask('a', ['approval']), ask('b', ['approval'], 'bob'), ask('c', [odd])]);
+    await until('both waits', async () => (await manager.getJob('both')).waiting?.steps.length === 2);
+
+    expect(await listed({ waitsFor: 'value' })).toEqual(['a', 'b', 'c']);
+    expect(await listed({ waitsFor: 'sleep' })).toEqual(['both']);
+    expect(await listed({ waitingStep: 'approval' })).toEqual(['a', 'b', 'both']);
+    expect(await listed({ waitingStep: odd })).toEqual(['c']);
+    expect(await listed({ waitsFor: 'call', waitingStep: 'approval' })).toEqual([]);
+    expect(await listed({ waitsFor: 'call', waitingStep: 'pack' })).toEqual(['both']);
+    expect(await listed({ waitsFor: 'value', status: 'failed' })).toEqual([]);
+    await expect(listed({ waitsFor: 'time' as never })).rejects.toThrow(InputError);
+
+    const first = await manager.listJobs({ waitsFor: 'value', limit: 2 });
+    const rest = await manager.listJobs({ waitsFor: 'value', cursor: first.nextCursor });
+    expect([...first.jobs, ...rest.jobs].map(({ jobId }) => jobId).sort()).toEqual(['a', 'b', 'c']);
+
+    const own = await api.ask(keyOf('bob'), 'GET', '/jobs?waits_for=value&waiting_step=approval');
+    expect(own.body).toMatchObject({ count: 1, jobs: [{ job_id: 'b' }] });
+    expect((await api.ask(keyOf('bob'), 'GET', '/jobs?waits_for=time')).status).toBe(400);
+  });
+
+  test('has no entry left of a job that has gone on, been paused or been cancelled', async () => {
+    await work();
+    await Promise.all([ask('a', ['first', 'second']), ask('b', ['paused']), ask('c', ['cancelled'])]);
+    expect(await waitSets()).toEqual(['step:cancelled', 'step:first', 'step:paused', 'waits:value']);
+    await Promise.all([manager.sendToJob('a', 'first'), manager.pauseJob('b'), manager.cancelJob('c')]);
+    await Promise.all([waitsIn('a', 'second'), ended('c')]);
+    await until('the pause', async () => (await manager.getJob('b')).state === 'PAUSED');
+    expect(await waitSets()).toEqual(['step:second', 'waits:value']);
+
+    await manager.sendToJob('a', 'second');
+    await ended('a');
+    expect(await waitSets()).toEqual([]);
+    const resumed = await manager.resumeJob('b');
+    await waitsIn(resumed, 'paused');
+    expect(await listed({ waitsFor: 'value' })).toEqual([resumed]);
+  });
+
+  test('is right although a worker that does not know the index has changed the waits', async () => {
+    await work();
+    await Promise.all([ask('a', ['old']), ask('b', ['old']), ask('c', ['expired'])]);
+    const waiting = { steps: [{ name: 'new', kind: 'sleep', until: null }], until: null };
+    await app.broker.command('HSET', keys.record('a'), 'waiting', JSON.stringify(waiting));
+    await app.broker.command('HSET', keys.record('b'), 'waiting', '{"steps": [damaged');
+    expect(await listed({ waitsFor: 'sleep' })).toEqual(['a']);
+    expect(await listed({ waitsFor: 'value', waitingStep: 'old' })).toEqual([]);
+    expect(await waitSets()).toEqual(['step:expired', 'step:new', 'waits:sleep', 'waits:value']);
+
+    const { store, backend } = await manager.parts();
+    await app.broker.command('DEL', keys.meta('c'), keys.record('c'), backend.metas.key('c'));
+    for (const set of [keys.index('step', 'expired'), keys.index('waits', 'value')])
+      await app.broker.command('ZADD', set, 'XX', 1, 'c');
+    await pruneIndex(store, backend);
+    expect(await waitSets()).toEqual(['step:new', 'waits:sleep']);
+  });
+});
+
+describe('a completed job', () => {
+  test('keeps the names, states and times of its latest 100 steps, and none of their results', async () => {
+    const child = app.task('child', () => 'private');
+    app.task('long', JOB, async (task) => {
+      for (let n = 0; n < 120; n += 1) await task.step(`step ${n}`, () => 'private');
+      await task.step('fails', () => Promise.reject(new Error('private'))).catch(() => undefined);
+      await task.step('outer/é', () => task.call('inner', child.s()));
+    });
+    await work();
+    const id = await manager.createJob('long');
+    await app.asyncResult(id).get({ timeout: 60 });
+    const early = (await manager.getJob(id)).steps;
+    await ended(id);
+    const { steps = [] } = await manager.getJob(id);
+    const done = { state: 'completed', attempts: 1, error: null, duration: expect.any(Number) };
+    const timed = { ...done, startedAt: expect.stringMatching(/^2.*Z$/u) };
+    expect([steps.length, steps[0], ...steps.slice(-3)]).toEqual([
+      100,
+      { ...timed, name: 'step 23' },
+      { ...timed, name: 'fails', state: 'failed' },
+      { ...timed, name: 'outer/é' },
+      { ...timed, name: 'inner', kind: 'call', taskId: expect.any(String), parent: 'outer/é' },
+    ]);
+    expect(early).toEqual(steps);
+    expect((await manager.listJobs()).jobs[0]?.steps).toEqual([]);
+    expect(await app.broker.command('EXISTS', keys.results(id))).toBe(0);
+    expect(await app.broker.command('HGET', keys.record(id), 'steps')).not.toContain('private');
+  });
+
+  test('does not show the steps of an earlier call with its id', async () => {
+    app.task('maybe', JOB, (task, hasStep: boolean) => (hasStep ? task.step('only', () => 'first') : 'second'));
+    await work();
+    await app.sendTask('maybe', { taskId: 'same', args: [true] });
+    await ended('same');
+    await app.asyncResult('same').forget();
+    await app.sendTask('maybe', { taskId: 'same', args: [false] });
+    expect(await app.asyncResult('same').get({ timeout: 60 })).toBe('second');
+    expect((await manager.getJob('same')).steps).toEqual([]);
+  });
+});
