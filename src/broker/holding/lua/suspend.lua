@@ -33,6 +33,9 @@ return once(function()
       if ids ~= '' then
         redis.call('HSET', awaited_key, field, ids)
         redis.call('EXPIRE', awaited_key, ARGV[3])
+      else
+        -- The calls of an earlier suspension have ended, so each sweep would wake the message.
+        redis.call('HDEL', awaited_key, field)
       end
     else
       refused[#refused + 1] = position
