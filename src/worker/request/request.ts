@@ -21,8 +21,8 @@ export class Request {
   headers: TaskHeaders;
   /** `isRewritten` is set if the body, and perhaps the headers, differ from the raw message. */
   body: TaskBody & { readonly isRewritten?: true };
-  /** The earliest start time in Unix milliseconds, or null if the task has no ETA. */
-  readonly etaMs: number | null;
+  /** The earliest start time in Unix milliseconds, or null if the task has no ETA or a gate has lifted it. */
+  etaMs: number | null;
   /** The latest start time in Unix milliseconds, or null if the task does not expire. */
   expiresAtMs: number | null;
   readonly hostname: string;

@@ -75,7 +75,10 @@ export class WaitGate {
 
   check(request: Request): GateResult {
     const waits = waitsOf(request.envelope);
-    return waits === null || this.#check(request, waits);
+    if (waits === null) return true;
+    // The message's ETA is only for workers that do not know waits. Later gates must not delay the task until then.
+    request.etaMs = null;
+    return this.#check(request, waits);
   }
 
   async #check(request: Request, waits: Waits): Promise<boolean> {
@@ -91,10 +94,8 @@ export class WaitGate {
       await park(delivery, (Date.now() + RECHECK_MS) / 1000);
       return false;
     }
-    if (next === null && !request.hasFutureEta) return true;
-    // The message has come from its list. A later gate would keep it until its ETA.
-    if (next === null) await park(delivery, 0);
-    else if (await delivery.whenHeld()) await this.#park(request, next);
+    if (next === null) return true;
+    if (await delivery.whenHeld()) await this.#park(request, next);
     else this.#ports.channel.forget(delivery);
     return false;
   }
