@@ -51,7 +51,8 @@ export function runTask(
   args: Args,
   kwargs: Kwargs,
 ): Promise<RunOutcome> {
-  watchRequest(context);
+  const { cache, unique } = definition.options;
+  watchRequest(context, cache !== undefined || unique?.onDuplicate === 'join');
   if (!isInstrumented()) return emitPrerunAndRun(definition, context, args, kwargs);
   return instrumentRun(context, () => emitPrerunAndRun(definition, context, args, kwargs));
 }

@@ -15,7 +15,9 @@ import type { RunOutcome } from './outcome.ts';
 import type { TaskRequest } from './request.ts';
 import type { TaskLogger } from './task-logger.ts';
 
-const LINKS = ['chain', 'callbacks', 'errbacks', 'chord'] as const;
+/** The links that a task may set to null. */
+export const DROPPABLE_LINKS = ['chain', 'callbacks', 'errbacks'] as const;
+const LINKS = [...DROPPABLE_LINKS, 'chord'] as const;
 
 type Field = (typeof LINKS)[number] | 'headers';
 
@@ -33,18 +35,32 @@ interface Run {
   [WATCH]?: Partial<Record<Field, (current: unknown) => boolean>>;
 }
 
-/** Remembers the request as it is before any task code runs. */
-export function watchRequest(run: Run): void {
+/**
+ * Remembers the request as it is before any task code runs.
+ *
+ * @param isShared - true if other calls may get this run's outcome. They may have links that this call lacks, so setting
+ * an absent link to null counts as a change too.
+ */
+export function watchRequest(run: Run, isShared: boolean): void {
   const { request } = run;
-  if (!hasLinks(request) && isEmpty(request.headers)) return;
+  if (!isShared && !hasLinks(request) && isEmpty(request.headers)) return;
   // In pool async these are the worker's own lists, which must stay as they are if the run has no outcome.
   request.chain &&= [...request.chain];
   request.callbacks &&= [...request.callbacks];
   request.errbacks &&= [...request.errbacks];
   const watch: Partial<Record<Field, (current: unknown) => boolean>> = {};
   for (const name of LINKS) if (request[name] !== null) watch[name] = watchChanges(request[name]);
+  if (isShared) for (const name of DROPPABLE_LINKS) watch[name] ??= watchAbsentLink(request, name);
   if (!isEmpty(request.headers)) watch.headers = watchChanges(request.headers);
   run[WATCH] = watch;
+}
+
+/** Returns a function that tells whether a link that is null has been assigned since this call, even with null. */
+function watchAbsentLink(request: TaskRequest, name: Field): () => boolean {
+  let link: unknown;
+  Object.defineProperty(request, name, { get: () => link ?? null, set: (value: unknown) => void (link = value) });
+  // `request.chain?.filter(...)` assigns undefined, which says nothing about the chain of another call.
+  return () => link !== undefined;
 }
 
 /** Returns the names of the changed fields that hold other tasks. */

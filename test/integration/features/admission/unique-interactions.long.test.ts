@@ -160,6 +160,25 @@ test.each([
   expect(runs.toSorted()).toEqual([`${kept} of joined`, `${kept} of slow`, 'slow']);
 });
 
+test.each(['chain', 'callbacks'])(
+  'a joined duplicate drops its %s although the holder had none to drop',
+  async (link) => {
+    await send('drops.done', link, 'slow');
+    await started('slow');
+    const joined = app.signature('drops.done', { args: [link, 'slow'], taskId: `only ${link} joined` });
+    joined.link(app.signature('follows', { args: ['callbacks'] }));
+    await chain(joined, app.signature('follows', { args: ['chain'] })).applyAsync();
+    await parked(1);
+    gate.resolve(undefined);
+    expect(await outcome(app.asyncResult(`only ${link} joined`))).toBe('slow');
+    // Followers are sent before the result is stored, so any that was sent has started before this task ends.
+    await outcome(await app.sendTask('all', { args: [[]] }));
+    const kept = link === 'chain' ? 'callbacks' : 'chain';
+    await started(kept);
+    expect(runs).toEqual(['slow', kept]);
+  },
+);
+
 test('duplicate calls that wait for the result of a terminated unique task fail with the same error', async () => {
   const first = await send('join', 'terminated', 'slow');
   await started('slow');

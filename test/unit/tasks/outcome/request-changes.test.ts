@@ -55,6 +55,15 @@ test('the result of a run that ends its chain is not cached', async () => {
   expect(await (await runtime.values()).get('celeriac:cache:tasks.t:k')).toBeNull();
 });
 
+test.each([
+  ['sets its absent chain to null', ({ request }: TaskContext) => void (request.chain = null), false],
+  ['only reads its absent chain', ({ request }: TaskContext) => ({ ...request }).chain, true],
+])('a run that %s is cached only if a later call may continue its own', async (_what, handler, isCached) => {
+  const { definition, context, runtime } = bench(handler, { bind: true, cache: { key: 'k' } });
+  expect(await runTask(definition, context, [], {})).toMatchObject({ kind: 'success', value: null });
+  expect(await (await runtime.values()).get('celeriac:cache:tasks.t:k')).toBe(isCached ? 'null' : null);
+});
+
 test('a class, and a context, may have a member of their own with the name of an option', async () => {
   class Own extends TaskHandler {
     private readonly maxRetries = 'own';
