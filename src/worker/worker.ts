@@ -31,6 +31,7 @@ import { sleep } from '../util/async/sleep.ts';
 import { ShutdownGuard } from './shutdown-guard.ts';
 import { ResultWaits } from './pool/base/result-waits.ts';
 import type { Request } from './request/request.ts';
+import { surviveCollectedFiles } from './pool/base/collected-files.ts';
 import { RunFence } from './pool/base/run-fence.ts';
 import { workerRuntime } from './pool/base/runtime.ts';
 import { createPool } from './pool/create.ts';
@@ -211,6 +212,7 @@ export class CoreWorker {
   async #start(): Promise<void> {
     await this.#unlessStopped(this.#app.loadTasks());
     this.#app.outlastOutages();
+    surviveCollectedFiles(this.#logger);
     this.#releasers.add(this.#exitReport.watch());
     this.#releasers.add(onBackgroundError((text) => this.#logger.warn(text)));
     await this.#unlessStopped(emitLifecycle('workerInit', this, this.#logger));

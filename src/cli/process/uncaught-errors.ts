@@ -5,7 +5,7 @@
  * kill all other running tasks. The outcome of the task is not affected; the task may have finished long ago.
  *
  * Any other error may be a bug in celeriac that has left inconsistent state. It is logged as critical and the process
- * exits. Other workers then recover its messages.
+ * exits. Other workers then recover its messages. The exception is a file that the garbage collector has closed.
  *
  * An error thrown in a bare `queueMicrotask` callback also exits the process, because Node.js keeps no async context
  * for it.
@@ -13,10 +13,13 @@
 import type { RootLogger } from '../../log.ts';
 import { findCurrentTask } from '../../tasks/context/context.ts';
 import { flushTelemetry } from '../../tasks/tracing/flush.ts';
+import { isCollectedFile, surviveCollectedFiles } from '../../worker/pool/base/collected-files.ts';
 
 /** @param beforeExit - called while the log is still open. */
 export function handleUncaughtErrors(logger: RootLogger, beforeExit?: () => void): void {
+  surviveCollectedFiles(logger);
   const report = (what: string, error: unknown): void => {
+    if (isCollectedFile(error)) return;
     const task = findCurrentTask();
     if (task === undefined) {
       logger.critical(`${what} outside of any task; this process exits`, { error });

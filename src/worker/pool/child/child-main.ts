@@ -20,6 +20,7 @@ import { findCurrentTask } from '../../../tasks/context/context.ts';
 import { OUTCOME_SIGNALS } from '../../../tasks/run-signals.ts';
 import { flushTelemetry } from '../../../tasks/tracing/flush.ts';
 import { currentLogFields } from '../../request/log-fields.ts';
+import { isCollectedFile, surviveCollectedFiles } from '../base/collected-files.ts';
 import { ChildLogger } from './child-logger.ts';
 import { openChildPort } from './child-port.ts';
 import { Calls, childRuntime } from './child-runtime.ts';
@@ -115,6 +116,7 @@ async function start(given: ChildInit, { openApp, features }: Composition): Prom
   const { source, nodename, name, slots, levels, taskLevels, redirect, maxMemoryKibibytes } = given;
   init = given;
   logger = new ChildLogger({ send, levels, taskLevels });
+  surviveCollectedFiles(logger);
   try {
     if (!port.isThread) process.title = `[celeryd: ${nodename}:${name}]`;
     if (redirect !== null) redirectToLog(logger, redirect, currentLogFields);
@@ -190,6 +192,7 @@ function fail(error: unknown): void {
 }
 
 function handleUncaught(what: string, error: unknown): void {
+  if (isCollectedFile(error)) return;
   if (runner === undefined || logger === undefined) {
     fail(error);
     return;
