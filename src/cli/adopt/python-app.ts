@@ -64,7 +64,8 @@ export interface Finding {
     | 'router' | 'setting' | 'option' | 'workers' | 'beat' | 'eager'
     | 'broker' | 'redis' | 'results' | 'table' | 'store' | 'connection' | 'variable' | 'health'
     | 'unconfigured' | 'queue' | 'pickle' | 'decorator' | 'attribute' | 'model' | 'ignored'
-    | 'tenant' | 'scope' | 'passed' | 'sender' | 'untranslated' | 'route' | 'caller' | 'django' | 'unregistered';
+    | 'tenant' | 'scope' | 'passed' | 'sender' | 'untranslated' | 'route' | 'caller' | 'django' | 'unregistered'
+    | 'version' | 'uncallable';
   readonly subject: string;
   readonly details: readonly string[];
   /** Set if this finding keeps a worker from working, although others of its kind are only notes. */

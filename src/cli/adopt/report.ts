@@ -110,6 +110,10 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
     'Results are ignored by default',
     'A task stores no result, in either language, unless its options or the call ask for one. To read a result in TypeScript, call the task with `ignoreResult: false`.',
   ],
+  uncallable: [
+    'Tasks that `task.call` cannot wait for',
+    'They ignore their result. `task.call` asks for it anyway, but a Python worker obeys that only from Celery 5.6.3, and after a retry only from 5.7. The caller would wait until its timeout, or forever. Declare those that you call with `ignore_result=False`, or upgrade Celery.',
+  ],
   errback: [
     'Errbacks that take `request, exc, traceback`',
     'Only the errbacks of moved tasks, and of chains and chords that contain one, need a change. A celeriac worker sends them only the id of the failed task. Declare them with `bind=True`, and replace the three parameters with that id: `def on_error(self, task_id, ...)`. Then Python workers send the id too, which they may not do without `bind=True`. Read the error from `AsyncResult(task_id)`, if the task stores it. Until an errback is declared that way, Python workers call it themselves, even if it has moved.',
@@ -132,6 +136,10 @@ const ADVICE: Readonly<Record<Finding['kind'], readonly [title: string, advice: 
     'celeriac does not accept these values. Set the option of that name, or a hook, when you move the task.',
   ],
   setting: ['Settings', 'They are left out. If moved tasks need one, give it to `new Celeriac()` in tasks.ts.'],
+  version: [
+    'Settings without effect in this version of Celery',
+    'They are left out, so that a moved task behaves as it does in Python, and Python can read its results. After you upgrade Celery, run adopt again.',
+  ],
   eager: [
     'Eager mode',
     'With these settings Python runs tasks itself and sends none, so a moved task gets no calls. Adopt the settings of production.',

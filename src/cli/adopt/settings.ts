@@ -14,6 +14,7 @@ import { maskSecrets } from '../../util/values/masked-url.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { pythonObjectsIn, type Finding, type PythonApp, type PythonTask } from './python-app.ts';
 import { examineServers } from './servers.ts';
+import { effectiveSettings, uncallableTasks } from './versions.ts';
 import { TASK_OPTIONS } from '../../app/app.ts';
 
 type Options = Readonly<Record<string, unknown>>;
@@ -60,7 +61,7 @@ const DESTINATION_FIELDS = /^(?:queue|exchange|routing_key)$/u;
 
 export function adopt(app: PythonApp): Adoption {
   const findings = app.findings.map((finding) => (isSerializerInUse(finding, app) ? asBlocker(finding) : finding));
-  const converted = convertSettings(app.settings, findings);
+  const converted = convertSettings(effectiveSettings(app, findings), findings);
   const settings: Record<string, unknown> = {};
   const variables: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(converted)) {
@@ -82,7 +83,7 @@ export function adopt(app: PythonApp): Adoption {
     ),
     options: validOptions(task.name, task.options, findings),
   }));
-  findings.push(...callFindings(converted, tasks));
+  findings.push(...callFindings(converted, tasks), ...uncallableTasks(app));
   const shared = tasks.flatMap(({ name, options }): [string, Options][] => {
     const entries = Object.entries(options).filter(([option]) => isSharedOption(camelCase(option), TASK_OPTIONS));
     return entries.length === 0 ? [] : [[name, Object.fromEntries(entries)]];

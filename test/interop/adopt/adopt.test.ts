@@ -135,6 +135,37 @@ describe.each<CeleryVersion>(['today', '5.6'])('adopt with Celery %s', (version)
   );
 });
 
+test.each<[CeleryVersion, boolean]>([
+  ['today', true],
+  ['5.6', false],
+])(
+  'with Celery %s, whether the settings of 5.7 are copied is %s, and the report says what is not',
+  async (version, isCopied) => {
+    project.write(
+      'newer.py',
+      `from celery import Celery
+app = Celery('newer', broker='redis://127.0.0.1:1/0', backend='redis://127.0.0.1:1/1')
+app.conf.update(result_compression='gzip', result_failure_expires=60, redis_client_name='shop')
+
+@app.task(name='newer.log', ignore_result=True)
+def log(): ...
+`,
+    );
+    const { stdout } = await adopt(['newer', '--out', `newer-${version}`], version);
+    const settings = Object.keys(JSON.parse(project.read(`newer-${version}/settings.json`)) as object);
+    expect(['result_compression', 'result_failure_expires'].map((name) => settings.includes(name))).toEqual([
+      isCopied,
+      isCopied,
+    ]);
+    const notes = [
+      '- `ignore_result, if the task retries`: newer.log',
+      '- `result_failure_expires`',
+      '- `result_compression`: needs Celery 5.7',
+    ];
+    expect(stdout.slice(stdout.indexOf('## Notes')).match(/^- .*/gmu) ?? []).toEqual(isCopied ? [] : notes);
+  },
+);
+
 describe('an app with awkward names, defaults and options', () => {
   const TASKS = ['process', 'process_task', 'order', 'validated'].flatMap((name) => ['--task', `awkward.${name}`]);
   beforeAll(() => project.write('awkward.py', adoptedApp('awkward')));

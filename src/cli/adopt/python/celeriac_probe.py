@@ -12,6 +12,7 @@ import sys
 import traceback
 import types
 
+import celery
 from celery.app.routes import Router
 from celery.app.task import Context
 from celery.app.utils import find_app
@@ -140,7 +141,7 @@ def main(answer):
     app.finalize(auto=True)
     settings = settings_of(app, known, found)
     add_header_settings(app, settings, found)
-    answer({"settings": settings, "findings": found.list(), "serializers": other_serializers(app)})
+    answer({"celery": celery.__version__, "settings": settings, "findings": found.list(), "serializers": other_serializers(app)})
     commands = Commands(app)
     for line in sys.stdin:
         name, arguments = json.loads(line)

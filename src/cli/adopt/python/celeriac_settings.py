@@ -28,12 +28,24 @@ class Findings:
 
 
 def settings_of(app, known, found):
+    find_undeclared_settings(app.conf, known, found)
     settings = {**changed_settings(app.conf, known), **result_store(app, found)}
     return {name: value for name, value in settings.items() if value is not OMITTED}
 
 
 # The value of a setting that would lead celeriac to the wrong place. A finding says why it is left out.
 OMITTED = object()
+
+
+# The settings that are read although Celery does not declare them: by celeriac, by redbeat, or by Celery's backends.
+READ_UNDECLARED = re.compile("celeriac_|redbeat_|redis_|result_backend_thread_safe")
+
+
+def find_undeclared_settings(conf, known, found):
+    """Reports the settings that the app gives, and that the installed Celery version does not have."""
+    for name in known:
+        if name not in DEFAULTS and not READ_UNDECLARED.match(name) and conf.get(name) is not None:
+            found("version", name)
 
 
 def changed_settings(conf, known):

@@ -6,6 +6,7 @@ import { maskSecrets } from '../../../util/values/masked-url.ts';
 import type { Finding } from '../python-app.ts';
 import { oneLine } from '../report.ts';
 import { convertSettings } from '../settings.ts';
+import { effectiveSettings } from '../versions.ts';
 import { sorted } from '../stable-order.ts';
 import type { PythonSettings } from './python-side.ts';
 
@@ -35,7 +36,7 @@ export class Advice {
   constructor(ours: Config, python: PythonSettings) {
     const findings = [...python.findings];
     this.#ours = ours;
-    this.#theirs = resolveConfig({ explicit: convertSettings(python.settings, findings) });
+    this.#theirs = resolveConfig({ explicit: convertSettings(effectiveSettings(python, findings), findings) });
     this.#findings = findings;
   }
 

@@ -8,7 +8,7 @@ import type { PythonApp } from '../python-app.ts';
 import { answerIn, cannotLoad, cannotRun, pythonEnvironment, pythonProgram } from '../python-program.ts';
 import { PROBE_TASK, type Probe, type ReceivedCall, type Side, type Stored } from './probes.ts';
 
-export type PythonSettings = Pick<PythonApp, 'settings' | 'findings'>;
+export type PythonSettings = Pick<PythonApp, 'celery' | 'settings' | 'findings'>;
 
 /** A serializer other than the app's defaults. */
 export interface PythonSerializer {

@@ -5,7 +5,10 @@ import { resolveConfig } from '../../../../src/config/config.ts';
 
 function adviceFor(ours: string[], theirs: string[]): string {
   const config = resolveConfig({ explicit: { accept_content: ours } });
-  return new Advice(config, { settings: { accept_content: theirs }, findings: [] }).for('call', 'it failed');
+  return new Advice(config, { celery: '5.7.0', settings: { accept_content: theirs }, findings: [] }).for(
+    'call',
+    'it failed',
+  );
 }
 
 test('adopt advises changing a list setting if its items differ, but not if only their order does', () => {

@@ -3,7 +3,7 @@ import { expect, test } from '@jest/globals';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { AdoptedFolder } from '../../../../src/cli/adopt/folder.ts';
-import type { Finding } from '../../../../src/cli/adopt/python-app.ts';
+import type { Finding, PythonTask } from '../../../../src/cli/adopt/python-app.ts';
 import { adopt, convertSettings } from '../../../../src/cli/adopt/settings.ts';
 import { tempFolder } from '../../../support/cleanup.ts';
 
@@ -51,3 +51,46 @@ test('a deleted settings.json is a difference, even if the Python app has not ch
     'Run celeriac adopt without --check.',
   ]);
 });
+
+const adoptFrom = (celery: string, settings: Record<string, unknown>, tasks: PythonTask[] = []) =>
+  adopt({ name: 'shop', celery, settings, tasks, needs: {}, findings: [] });
+
+test.each([
+  ['5.2.7', { result_backend_transport_options: { result_chord_ordered: false } }, 3],
+  ['5.4.0', { task_compression: 'gzip', result_backend_transport_options: { global_keyprefix: 'shop:_' } }, 1],
+  ['5.6.3', { task_compression: 'gzip', result_backend_transport_options: { global_keyprefix: 'shop:' } }, 1],
+  ['5.7.0rc1', { task_compression: 'gzip', result_compression: 'gzip' }, 0],
+  ['5.10.0', { task_compression: 'gzip', result_compression: 'gzip' }, 0],
+])('the settings of an app with Celery %s are copied with the effect that they have there', (celery, kept, notes) => {
+  const { settings, findings } = adoptFrom(celery, {
+    task_compression: 'gzip',
+    result_compression: 'gzip',
+    result_backend_transport_options: { global_keyprefix: 'shop:', result_chord_ordered: false },
+  });
+  expect(settings).toMatchObject(kept);
+  expect(Object.keys(settings).toSorted()).toEqual(
+    Object.keys({ ...kept, result_backend_transport_options: null }).toSorted(),
+  );
+  expect(JSON.stringify(settings).includes('global_keyprefix')).toBe(celery !== '5.2.7');
+  expect(findings.filter(({ kind }) => kind === 'version')).toHaveLength(notes);
+});
+
+test.each([
+  ['5.6.2', false, [{ subject: 'ignore_result', details: ['ignores'] }]],
+  ['5.5.3', true, [{ subject: 'ignore_result', details: ['ignores', 'plain'] }]],
+  ['5.6.3', false, [{ subject: 'ignore_result, if the task retries', details: ['ignores'] }]],
+  ['5.7.0', true, []],
+])(
+  'with Celery %s and task_ignore_result %s, the tasks that task.call cannot wait for are named',
+  (celery, ignores, named) => {
+    const tasks = Object.entries({ ignores: { ignore_result: true }, stores: { ignore_result: false }, plain: {} }).map(
+      ([name, options]) => ({ name, options, doc: '', isBound: false, parameters: [], result: 'unknown' }),
+    );
+    const { findings } = adoptFrom(
+      celery,
+      { result_backend: 'redis://localhost/1', task_ignore_result: ignores },
+      tasks,
+    );
+    expect(findings.filter(({ kind }) => kind === 'uncallable')).toMatchObject(named);
+  },
+);

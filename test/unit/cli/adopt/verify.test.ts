@@ -22,7 +22,7 @@ function checkRun(): { run: CheckRun; log: ProblemLog; lines: string[] } {
   const write = jest.spyOn(process.stdout, 'write').mockImplementation((text) => lines.push(String(text)) > 0);
   onCleanup(() => write.mockRestore());
   const log = new ProblemLog();
-  const advice = new Advice(resolveConfig(), { settings: {}, findings: [] });
+  const advice = new Advice(resolveConfig(), { celery: '5.7.0', settings: {}, findings: [] });
   return { run: new CheckRun(advice, log, new AbortController().signal), log, lines };
 }
 
@@ -95,7 +95,7 @@ test.each([
     receive: ({ id, args, kwargs }: Probe) => Promise.resolve({ id, args, kwargs, headers: sent.headers }),
   } as unknown as Side;
   const ours = resolveConfig({ explicit: { [setting]: ['tenant'] } });
-  const theirs = { settings: { celeriac_scope_headers: ['tenant'] }, findings: [] };
+  const theirs = { celery: '5.7.0', settings: { celeriac_scope_headers: ['tenant'] }, findings: [] };
   await checkChain(run, { from: side, to: side, probes: newProbes(), moreProbes: [] }, { ours, theirs }, null);
   expect(lines).toEqual([expect.stringMatching(line)]);
 });
