@@ -3,6 +3,7 @@
  * are here too, because their types name it.
  */
 import { setLatestApp } from '../canvas/canvas-app.ts';
+import { recordNewApp } from '../client/second-apps.ts';
 import { appParts, CoreApp } from '../client/app.ts';
 import type { CommandKind } from '../client/control/commands.ts';
 import type { CommandHandler, CommandOptions } from '../client/control/registry.ts';
@@ -60,6 +61,7 @@ export class Celeriac extends CoreApp {
   constructor(name: string, settings: Settings = {}) {
     super(name, settings, FEATURES);
     setLatestApp(this);
+    recordNewApp(this);
   }
 
   /**

@@ -7,6 +7,7 @@ import { ConfigError } from '../errors.ts';
 import { loadModule } from '../tasks/loader.ts';
 import { adviceOn } from '../util/system/typescript.ts';
 import type { CoreApp } from './app.ts';
+import { watchForSecondApps } from './second-apps.ts';
 
 export interface AppSource {
   /** The value of `-A` (see loadApp), or null for a default app with no tasks. */
@@ -30,7 +31,8 @@ export function configureFrom(app: CoreApp, { config, cli }: AppSource): void {
 /** Loads the task modules from the `imports` and `include` settings, autodiscovery and `-I`. @throws ConfigError */
 export async function loadTaskModules(app: CoreApp, { cwd, include = [] }: AppSource): Promise<void> {
   await withLoaderHint(app.loadTasks(), cwd);
-  for (const module of include) await withLoaderHint(loadModule(module, cwd, '-I'), cwd);
+  for (const module of include)
+    await watchForSecondApps(app, `-I ${module}`, () => withLoaderHint(loadModule(module, cwd, '-I'), cwd));
 }
 
 /** Awaits a module load. If it fails in a way that a TypeScript loader would fix, adds that hint to the error. */

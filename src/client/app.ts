@@ -123,7 +123,7 @@ export abstract class CoreApp {
   });
   #backend: Promise<Backend> | undefined;
   readonly #sender: Sender;
-  readonly #modules = new TaskModules(() => this.config);
+  readonly #modules: TaskModules = new TaskModules(this);
   /** The interface through which signatures send tasks. @internal */
   readonly canvas: CanvasPort = {
     config: () => this.config,

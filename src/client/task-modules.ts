@@ -6,14 +6,17 @@ import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { settingWithOrigin, type Config } from '../config/config.ts';
 import { isAbsentDottedName, loadModule, loadModules } from '../tasks/loader.ts';
+import { watchForSecondApps, type AppWithTasks } from './second-apps.ts';
+
+type Owner = AppWithTasks & { readonly config: Config };
 
 export class TaskModules {
-  readonly #config: () => Config;
+  readonly #app: Owner;
   readonly #added: { readonly path: string; readonly from: string | undefined }[] = [];
   #loading: Promise<void> | undefined;
 
-  constructor(config: () => Config) {
-    this.#config = config;
+  constructor(app: Owner) {
+    this.#app = app;
   }
 
   /**
@@ -32,17 +35,19 @@ export class TaskModules {
   }
 
   async #load(): Promise<void> {
-    const config = this.#config();
+    const { config } = this.#app;
     const skipped = await absentPythonModules(config);
     for (const [setting, modules] of [
       ['imports', config.imports],
       ['include', config.include],
     ] as const) {
       for (const module of modules.filter((name) => !skipped.includes(name))) {
-        await loadModule(module, process.cwd(), `${settingWithOrigin(config, setting)}:`);
+        const origin = `${settingWithOrigin(config, setting)}:`;
+        await watchForSecondApps(this.#app, `${origin} ${module}`, () => loadModule(module, process.cwd(), origin));
       }
     }
-    for (const { path, from } of this.#added) await loadModules(path, from ?? process.cwd());
+    for (const { path, from } of this.#added)
+      await watchForSecondApps(this.#app, `autodiscoverTasks: ${path}`, () => loadModules(path, from ?? process.cwd()));
   }
 }
 

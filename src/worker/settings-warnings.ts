@@ -6,6 +6,7 @@ import { totalmem } from 'node:os';
 import { ignoredQueueFields, readExchangeType } from '../broker/routing/read-queue.ts';
 import type { CoreApp } from '../client/app.ts';
 import { Routes } from '../client/routes.ts';
+import { secondAppWarnings } from '../client/second-apps.ts';
 import { isGiven, settingWithOrigin, type Config } from '../config/config.ts';
 import { unloadedEnvFileWarnings } from '../config/env-file.ts';
 import type { SettingName } from '../config/table.ts';
@@ -75,7 +76,7 @@ const READERS: readonly Reader[] = [
 
 /** Returns all warnings about the app's settings. Call it after the tasks are loaded. */
 export async function settingsWarnings(app: CoreApp): Promise<string[]> {
-  const warnings = new Set(app.config.warnings);
+  const warnings = new Set([...app.config.warnings, ...secondAppWarnings(app)]);
   for (const variable of app.config.celeriacRequiredVariables.filter((name) => !process.env[name])) {
     warnings.add(
       `the variable ${variable} is not set, so this program lacks a setting of the Python app. Set it to Python's value`,

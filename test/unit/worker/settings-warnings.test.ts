@@ -3,6 +3,7 @@ import { totalmem } from 'node:os';
 import { expect, test } from '@jest/globals';
 import { settingsWarnings, timeZoneWarning } from '../../../src/worker/settings-warnings.ts';
 import { resolveConfig, type Settings } from '../../../src/config/config.ts';
+import { watchForSecondApps } from '../../../src/client/second-apps.ts';
 import { Celeriac } from '../../../src/index.ts';
 
 function warningsOf(settings: Settings): Promise<string[]> {
@@ -117,3 +118,29 @@ test("only a timezone whose offset differs from the process' causes a warning, w
   expect(warningFor('America/Panama', new Date('2026-01-01'))).toBeUndefined();
   expect(warningFor('America/Panama', new Date('2026-07-01'))).toContain('TZ=America/Panama');
 });
+
+test.each([
+  ['the same name', 'shop', ['own'], ['a'], 'these tasks: a.'],
+  [
+    'another name, and all its tasks',
+    'mails',
+    [],
+    ['a', 'b', 'c', 'd', 'e', 'f', 'g'],
+    'these tasks: a, b, c, d, e and 2 more.',
+  ],
+  ['another name, beside tasks for the first', 'billing', ['own'], ['a'], null],
+  ['only tasks that the first has too', 'shop', ['a'], ['a'], null],
+])(
+  'a task module that creates a second app with %s is reported if it costs tasks',
+  async (_what, name, own, others, text) => {
+    const app = new Celeriac('shop');
+    app.configure({ env: {} });
+    await watchForSecondApps(app, '-I ./mails', async () => {
+      const second = new Celeriac(name);
+      for (const task of own) app.task(task, () => null);
+      for (const task of others) second.task(task, () => null);
+    });
+    new Celeriac('shop').task('of an app that no task module has created', () => null);
+    expect(await settingsWarnings(app)).toEqual(text === null ? [] : [expect.stringContaining(text)]);
+  },
+);
