@@ -33,6 +33,14 @@ export function backoffSeconds(
   return backoff.jitter ? Math.floor(random() * (countdown + 1)) : countdown;
 }
 
+const finalErrors = new WeakSet<object>();
+
+/** Marks an error that another attempt would only throw again, so that `autoretryFor` does not apply to it. */
+export function withoutAutoretry<Thrown extends Error>(error: Thrown): Thrown {
+  finalErrors.add(error);
+  return error;
+}
+
 /**
  * Returns the Retry for an error of a task with `autoretryFor`, or undefined if the error does not match or no retries
  * are left. CircuitOpenError is retried too, like the errors that opened the breaker.
@@ -40,6 +48,7 @@ export function backoffSeconds(
 export function autoretry(context: TaskContext, options: ResolvedTaskOptions, error: unknown): Retry | undefined {
   const { autoretryFor, dontAutoretryFor, retryBackoff, retryBackoffMax, retryJitter } = options;
   if (!isOneOf(error, [...autoretryFor, CircuitOpenError]) || isOneOf(error, dontAutoretryFor)) return undefined;
+  if (finalErrors.has(error as object)) return undefined;
   const factor = Math.trunc(Math.max(1, Number(retryBackoff)));
   const maximum = Math.trunc(retryBackoffMax);
   const countdown =

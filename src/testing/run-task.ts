@@ -187,7 +187,7 @@ async function supplyStep(journal: Journal, task: TaskContext, name: string, giv
     await journal.saveNote(
       'failures',
       name,
-      errors.map((error) => ({ retries, error: storeError(task.name, error) })),
+      errors.map((error) => ({ retries, error: storeError(task, error) })),
     );
   }
   const step = { name, state: 'completed', attempts: 1, duration: 0, error: null } as const;

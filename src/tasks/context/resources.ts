@@ -55,6 +55,12 @@ export class RunResources<Task> {
     return opening;
   }
 
+  /** The name of an open resource that has a commit, or undefined if there is none. */
+  get uncommitted(): string | undefined {
+    const opened = this.#opened.find(({ resource, isCommitted }) => resource.commit !== undefined && !isCommitted);
+    return opened && (opened.resource.name ?? 'a resource');
+  }
+
   /** Commits all resources. If a commit fails, it rolls back the uncommitted ones and rejects with that error. */
   commit(): Promise<void> {
     this.#cleanup ??= this.#commitAll();

@@ -51,6 +51,8 @@ export interface StepNotes {
   readonly calls: readonly ChildCall[];
   /** The last call that has failed. Unlike `calls`, it outlasts a retry. */
   readonly former: FormerCall;
+  /** Set if the function has returned a result that cannot be stored. It outlasts a retry. */
+  readonly unstored: { readonly parentId: string; readonly message: string };
 }
 
 export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
@@ -60,6 +62,7 @@ export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
   failures: 'celeriac:failures:',
   calls: 'celeriac:calls:',
   former: 'celeriac:former:',
+  unstored: 'celeriac:unstored:',
 };
 
 /** A step that a job has started with `task.step`, `task.call`, `task.sleep` or `task.waitFor`. */
@@ -125,6 +128,8 @@ export interface ChildCall extends Attempt {
   readonly dueMs: number;
   /** The hash of its task and arguments. */
   readonly hash?: string;
+  /** Identifies the loaded code, the task id and the attempt that have computed those arguments. */
+  readonly author?: string;
   /** True if a unique or debounced task has answered with the id of another caller's call. */
   readonly isJoined?: true;
   /** `timeout` if no outcome has come in time. */

@@ -38,12 +38,20 @@ export class StepFailures {
     if (failure === undefined) return undefined;
     this.#thrown.set(name, index + 1);
     const task = this.#task;
-    const error = restoreError(task.name, failure.error, knownClasses(task), (className) =>
-      warnOnce(
-        task,
-        `a step threw ${className} in an earlier run, and now throws a plain Error in its place. If the handler checks the class, register it with app.errorClass()`,
-      ),
-    );
+    const error = restoreError(task, failure.error, {
+      known: knownClasses(task),
+      onUnknown: (className) =>
+        warnOnce(
+          task,
+          `a step threw ${className} in an earlier run, and now throws a plain Error in its place. If the handler checks the class, register it with app.errorClass()`,
+        ),
+      onLost: (property) =>
+        warnOnce(
+          task,
+          `the handler reads "${property}" of an error that step "${name}" threw in an earlier run. It was not stored as it was, so this run may take another path. Catch the error inside the step, and return what you need`,
+          `lost ${property}`,
+        ),
+    });
     return { error, order: failure.order };
   }
 
@@ -52,8 +60,11 @@ export class StepFailures {
   }
 
   save(name: string, error: unknown, order: number): Promise<void> {
-    const { name: taskName, request } = this.#task;
-    const failures = [...this.#failuresOf(name), { ...attemptOf(request), order, error: storeError(taskName, error) }];
+    const { request } = this.#task;
+    const failures = [
+      ...this.#failuresOf(name),
+      { ...attemptOf(request), order, error: storeError(this.#task, error) },
+    ];
     this.#thrown.set(name, failures.length);
     this.#unhandled.add(name);
     return this.#journal.saveNote('failures', name, failures);

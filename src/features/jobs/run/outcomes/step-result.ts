@@ -2,14 +2,18 @@
 import { EncodeError } from '../../../../errors.ts';
 import { dumps, loads } from '../../../../protocol/serializers/json.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
+import { dataOf, SIGN_OF_INTERNALS } from './result-data.ts';
 
 const MAX_RESULT_MIB = 8;
 
-/** @throws EncodeError, which names the step. */
-export function encodeResult(name: string, value: unknown): string {
+/**
+ * @param onReduced - called if functions or a driver's internals are left out
+ * @throws EncodeError, which names the step.
+ */
+export function encodeResult(name: string, value: unknown, onReduced?: () => void): string {
   let text: string;
   try {
-    text = value === undefined ? '' : dumps(value);
+    text = value === undefined ? '' : encodeData(value, onReduced);
     // A stored result that cannot be read would fail every later run.
     decodeResult(text);
   } catch (cause) {
@@ -23,4 +27,18 @@ export function encodeResult(name: string, value: unknown): string {
 
 export function decodeResult(text: string): unknown {
   return text === '' ? undefined : loads(text);
+}
+
+/** Most results are plain data, so the value is searched only after a first attempt. */
+function encodeData(value: unknown, onReduced?: () => void): string {
+  try {
+    const text = dumps(value);
+    if (!text.includes(SIGN_OF_INTERNALS)) return text;
+  } catch {
+    // The second attempt throws, unless the cause was a function.
+  }
+  const data = dataOf(value);
+  const text = dumps(data);
+  if (data !== value) onReduced?.();
+  return text;
 }

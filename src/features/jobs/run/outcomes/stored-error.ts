@@ -1,20 +1,38 @@
 /**
  * The stored form of the value that a step has thrown. A later run throws a copy, which a `catch` should not be able to tell
- * from the original by its class, name, message, cause or plain properties.
+ * from the original by its class, name, message, cause or properties. Reading a property that differs is reported.
  */
-import { types } from 'node:util';
-import { ERROR_CLASSES } from '../../../../errors.ts';
+import type { Config } from '../../../../config/config.ts';
+import { ERROR_CLASSES, TimeoutError } from '../../../../errors.ts';
 import { PythonError, TaskError } from '../../../../protocol/exceptions.ts';
 import { readSafely } from '../../../../tasks/outcome/failure.ts';
 import { cutText } from '../../../../util/values/cut-text.ts';
+import { maskedText, STARS } from '../../../../util/values/masked-text.ts';
 import { isPlainObject } from '../../../../util/values/objects.ts';
+import type { SecretNames } from '../../../../util/values/secret-names.ts';
+import { isError, PropertyCopier, type PropertyPath } from './error-properties.ts';
 
 export interface ErrorClass {
   readonly name: string;
   readonly prototype: unknown;
 }
 
-type Stored =
+/** The task whose step has thrown. A `TaskContext` fits. */
+export interface ErrorOwner {
+  readonly name: string;
+  readonly app: unknown;
+}
+
+export interface RestorePorts {
+  /** The classes that the app or the task's options name. */
+  readonly known: readonly ErrorClass[];
+  /** Called with the name of a class for which Error stands in. */
+  readonly onUnknown: (className: string) => void;
+  /** Called when code reads a property that was left out, masked or cut, such as `response.body`. */
+  readonly onLost: (property: string) => void;
+}
+
+type Copy =
   | { readonly value?: unknown }
   | {
       readonly className: string;
@@ -22,13 +40,15 @@ type Stored =
       readonly message: string;
       readonly stack: string;
       readonly properties: Readonly<Record<string, unknown>>;
-      readonly cause?: Stored;
+      readonly cause?: Copy;
     };
 
+type Stored = Copy & {
+  readonly lost?: readonly PropertyPath[];
+};
+
 const MAX_TEXT_CHARACTERS = 4096;
-/** These bound the copy of an error that refers to a whole HTTP response. */
-const MAX_DEPTH = 4;
-const MAX_VALUES = 200;
+const MAX_CAUSES = 4;
 
 const BUILT_IN: readonly ErrorClass[] = [
   ...[Error, AggregateError, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError, DOMException],
@@ -39,77 +59,111 @@ const BUILT_IN: readonly ErrorClass[] = [
 /** The classes that steps have thrown in this process, by the name of the task and of the class. */
 const thrownHere = new Map<string, ErrorClass>();
 
-export function storeError(taskName: string, thrown: unknown, depth = 0): Stored {
-  const budget = { values: MAX_VALUES };
-  if (!(thrown instanceof Error || types.isNativeError(thrown))) {
-    const value = plainCopy(thrown, 0, budget);
+export function storeError(task: ErrorOwner, thrown: unknown): Stored {
+  const copier = new PropertyCopier(secretNamesOf(task));
+  const copy = copyOf(task, thrown, [], copier);
+  return copier.lost.length === 0 ? copy : { ...copy, lost: copier.lost };
+}
+
+/** Returns false if a replay of this stored error may give the handler other data than the first run did. */
+export function isWholeCopy(stored: unknown): boolean {
+  return (stored as Stored).lost === undefined;
+}
+
+/** Masks the secrets in a text about an error, such as its message or stack, and cuts it. */
+export function maskedErrorText(task: ErrorOwner, error: unknown, text: string, maxLength: number): string {
+  // The message identifies the timeout of a wait, and has only the step's name.
+  if (error instanceof TimeoutError) return cutText(text, maxLength);
+  // Drizzle writes the values of a statement into its message.
+  const params = readSafely(error, 'params');
+  const bare = Array.isArray(params) ? text.replace(/(?<=\nparams: )[^]*?(?=\n {4}at |$)/u, STARS) : text;
+  return maskedText(bare, maxLength, secretNamesOf(task));
+}
+
+export function restoreError(task: ErrorOwner, given: unknown, ports: RestorePorts): unknown {
+  const stored = given as Stored;
+  const error = restored(task, stored, ports);
+  for (const path of stored.lost ?? []) watchLost(error, path, ports.onLost);
+  for (const holder of [error, readSafely(error, 'response')]) addHeaderMethods(holder);
+  return error;
+}
+
+function copyOf(task: ErrorOwner, thrown: unknown, path: PropertyPath, copier: PropertyCopier): Copy {
+  if (!isError(thrown)) {
+    const value = copier.of(thrown, path);
     return value === undefined ? {} : { value };
   }
   const errorClass: ErrorClass = thrown.constructor;
-  const [name = '', message = '', stack = ''] = ['name', 'message', 'stack'].map((key) => textOf(thrown, key));
-  // Some classes have `code` as a getter.
-  const keys = [...Object.keys(thrown), 'code'].filter((key) => key !== 'cause');
-  const cause = depth < MAX_DEPTH ? readSafely(thrown, 'cause') : undefined;
-  thrownHere.set(`${taskName}\n${errorClass.name}`, errorClass);
+  thrownHere.set(`${task.name}\n${errorClass.name}`, errorClass);
+  const [name = '', message = '', stack = ''] = ['name', 'message', 'stack'].map((key) => {
+    const text = readSafely(thrown, key);
+    return typeof text === 'string' ? maskedErrorText(task, thrown, text, MAX_TEXT_CHARACTERS) : '';
+  });
+  if (message !== readSafely(thrown, 'message')) copier.lose([...path, 'message']);
+  const cause = path.length < MAX_CAUSES ? readSafely(thrown, 'cause') : undefined;
   return {
     className: errorClass.name,
     name,
     message,
     stack,
-    properties: copyProperties(thrown, keys, 0, budget),
-    ...(cause !== undefined && { cause: storeError(taskName, cause, depth + 1) }),
+    properties: copier.ofError(thrown, path),
+    ...(cause !== undefined && { cause: copyOf(task, cause, [...path, 'cause'], copier) }),
   };
 }
 
-/**
- * @param known - the classes that the app or the task's options name
- * @param onUnknown - called with the name of a class for which Error stands in
- */
-export function restoreError(
-  taskName: string,
-  given: unknown,
-  known: readonly ErrorClass[],
-  onUnknown: (className: string) => void,
-): unknown {
-  const stored = given as Stored;
-  if (!('className' in stored)) return stored.value;
-  const { className, name, message, stack, properties, cause } = stored;
+function restored(task: ErrorOwner, copy: Copy, ports: RestorePorts): unknown {
+  // The journal keeps the stored form, and may write it again.
+  if (!('className' in copy)) return structuredClone(copy.value);
+  const { className, name, message, stack, properties, cause } = copy;
   const errorClass =
-    thrownHere.get(`${taskName}\n${className}`) ?? [...known, ...BUILT_IN].find((each) => each.name === className);
-  if (errorClass === undefined) onUnknown(className);
+    thrownHere.get(`${task.name}\n${className}`) ??
+    [...ports.known, ...BUILT_IN].find((each) => each.name === className);
+  if (errorClass === undefined) ports.onUnknown(className);
   // The constructor is not called, because its parameters are unknown.
   const error = Object.setPrototypeOf(new Error(message), (errorClass ?? Error).prototype as object) as Error;
-  const hidden = { name, stack, ...(cause && { cause: restoreError(taskName, cause, known, () => undefined) }) };
-  for (const [key, value] of Object.entries({ ...hidden, ...properties })) {
+  const inner = cause && { cause: restored(task, cause, { ...ports, onUnknown: () => undefined }) };
+  for (const [key, value] of Object.entries({ name, message, stack, ...inner, ...structuredClone(properties) })) {
     const enumerable = Object.hasOwn(properties, key);
     Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
   }
   return error;
 }
 
-function textOf(error: Error, key: string): string {
-  const value = readSafely(error, key);
-  return typeof value === 'string' ? cutText(value, MAX_TEXT_CHARACTERS) : '';
+/** Reports each read of a property. That of a message is not, because every log line reads it. */
+function watchLost(thrown: unknown, path: PropertyPath, onLost: RestorePorts['onLost']): void {
+  const key = path.at(-1);
+  const holder = path.slice(0, -1).reduce(ownValue, thrown);
+  if (key === undefined || key === 'message' || typeof holder !== 'object' || holder === null) return;
+  // A method of the class stands in for the instance's own, such as `toString`.
+  if (key === 'toJSON' || typeof readSafely(holder, key) === 'function') return;
+  const stored = ownValue(holder, key);
+  Object.defineProperty(holder, key, {
+    get: () => {
+      onLost(path.join('.'));
+      return stored;
+    },
+    set: (value: unknown) => void Object.defineProperty(holder, key, { value, writable: true, enumerable: true }),
+    enumerable: stored !== undefined,
+    configurable: true,
+  });
 }
 
-/** Copies primitives, arrays and plain objects, and returns undefined for other values. */
-function plainCopy(value: unknown, depth: number, budget: { values: number }): unknown {
-  if (typeof value === 'string') return cutText(value, MAX_TEXT_CHARACTERS);
-  if (value === null || typeof value === 'number' || typeof value === 'boolean') return value;
-  if (depth >= MAX_DEPTH || (budget.values -= 1) < 0) return undefined;
-  if (Array.isArray(value))
-    return value.slice(0, budget.values).map((item) => plainCopy(item, depth + 1, budget) ?? null);
-  // kombu's JSON would read an object with this key as a value of another type.
-  if (!isPlainObject(value) || '__type__' in value) return undefined;
-  return copyProperties(value, Object.keys(value), depth + 1, budget);
+/** fetch has `headers.get(name)`, Node.js has `headers[name]`, and axios has both. */
+function addHeaderMethods(holder: unknown): void {
+  const headers = ownValue(holder, 'headers');
+  if (!isPlainObject(headers) || Object.hasOwn(headers, 'get')) return;
+  const has = (name: string): boolean => Object.hasOwn(headers, name.toLowerCase());
+  const get = (name: string): unknown => (has(name) ? headers[name.toLowerCase()] : undefined) ?? null;
+  Object.defineProperties(headers, { get: { value: get }, has: { value: has } });
 }
 
-function copyProperties(
-  from: object,
-  keys: readonly string[],
-  depth: number,
-  budget: { values: number },
-): Record<string, unknown> {
-  const copies = keys.slice(0, MAX_VALUES).map((key) => [key, plainCopy(readSafely(from, key), depth, budget)]);
-  return Object.fromEntries(copies.filter(([, copy]) => copy !== undefined)) as Record<string, unknown>;
+/** Reads a property without calling a getter. */
+function ownValue(holder: unknown, key: string): unknown {
+  return typeof holder === 'object' && holder !== null
+    ? Object.getOwnPropertyDescriptor(holder, key)?.value
+    : undefined;
+}
+
+function secretNamesOf({ app }: ErrorOwner): SecretNames {
+  return (app as { readonly config?: Config } | undefined)?.config?.celeriacSecretNames ?? [];
 }

@@ -1,9 +1,9 @@
 /** Derives the record that shows a step with its job. */
 import { isInterruption } from '../../../../protocol/origin.ts';
 import { describeReason, isPause, isRetry } from '../../../../tasks/outcome/predicates.ts';
-import { cutText } from '../../../../util/values/cut-text.ts';
 import type { OpenWaitNote, StepRecord } from '../../store/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
+import { maskedErrorText, type ErrorOwner } from '../outcomes/stored-error.ts';
 import type { Block } from '../tree/block.ts';
 import type { Work } from './step-work.ts';
 
@@ -48,8 +48,9 @@ export function startRecord(
 }
 
 /** Returns the state and the error of a step that has thrown. */
-export function endOf(error: unknown): [state: StepRecord['state'], error?: string] {
+export function endOf(task: ErrorOwner, error: unknown): [state: StepRecord['state'], error?: string] {
   if (isPause(error)) return ['paused'];
   if (isRetry(error) && isInterruption(error.plan)) return ['interrupted'];
-  return ['failed', cutText(describeReason(isRetry(error) ? (error.exc ?? error) : error), MAX_ERROR_CHARACTERS)];
+  const reason = isRetry(error) ? (error.exc ?? error) : error;
+  return ['failed', maskedErrorText(task, reason, describeReason(reason), MAX_ERROR_CHARACTERS)];
 }

@@ -1,6 +1,6 @@
 /** Runs one start of a step: replays what an earlier run has stored for it, or else does its work and records that. */
 import { IllegalStateError, TaskRevokedError } from '../../../../errors.ts';
-import { warnIfEmptied, warnOnce } from '../../../../protocol/values/emptied.ts';
+import { warnOnce } from '../../../../protocol/values/emptied.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { isIgnore, isReject, isSuspension } from '../../../../tasks/outcome/predicates.ts';
 import type { StepRecord } from '../../store/journal-fields.ts';
@@ -12,11 +12,13 @@ import type { OpenWaits } from '../waits/open-waits.ts';
 import { ReplayOrder } from '../outcomes/replay-order.ts';
 import type { Forgets } from './run-ending.ts';
 import { StepFailures } from '../outcomes/step-failures.ts';
+import { FunctionResults } from '../outcomes/function-results.ts';
 import { encodeResult } from '../outcomes/step-result.ts';
 import { receiveValue } from '../waits/value-wait.ts';
 import { duplicateError, interrupting, rethrow } from './refusals.ts';
 import { endOf, startRecord, type StepPlace } from './step-record.ts';
 import { isSignature, type Work } from './step-work.ts';
+import { warnIfUncommitted } from './uncommitted.ts';
 
 const RETURNED_SIGNATURE =
   'a step has returned a signature, which is not sent. To run it, write task.call(name, signature)';
@@ -40,12 +42,14 @@ export class StepRunner {
   readonly #waits: OpenWaits;
   readonly #children: ChildCalls;
   readonly #failures: StepFailures;
+  readonly #results: FunctionResults;
   readonly #replays = new ReplayOrder();
 
   constructor(ports: StepRunnerPorts, waits: OpenWaits) {
     this.#ports = ports;
     this.#waits = waits;
     this.#children = new ChildCalls(ports.task, ports.journal, waits);
+    this.#results = new FunctionResults(ports.task, ports.journal);
     this.#failures = new StepFailures(ports.task, ports.journal);
   }
 
@@ -122,16 +126,19 @@ export class StepRunner {
     };
     try {
       const result = await block.run(async () => {
-        const value = await (work.kind === 'step' ? work.run() : this.#wait(start, work, wait?.untilMs ?? null));
-        if (work.kind === 'step' && isSignature(value)) warnOnce(task, RETURNED_SIGNATURE);
-        return warnIfEmptied(task, `the result of step "${name}"`, () => encodeResult(name, value));
+        if (work.kind !== 'step') return encodeResult(name, await this.#wait(start, work, wait?.untilMs ?? null));
+        this.#results.refuseRepeat(name);
+        const value = await work.run();
+        if (isSignature(value)) warnOnce(task, RETURNED_SIGNATURE);
+        warnIfUncommitted(task, name);
+        return this.#results.encode(name, value);
       });
       const writes = finish(ended('completed'), result);
       await (writes.length === 1 ? writes[0] : Promise.all(writes));
       if (parent.nearest('step') !== undefined) journal.remember(name, result);
       return result;
     } catch (error) {
-      const last = ended(...endOf(error));
+      const last = ended(...endOf(task, error));
       const isFailure = block.interruption === undefined && !isIgnore(error) && !isReject(error);
       const writes: unknown[] = [];
       if (isSuspension(block.interruption)) writes.push(suspend());

@@ -16,6 +16,7 @@ import { decodeResult } from '../outcomes/step-result.ts';
 import { duplicateError, interrupting, rethrow } from './refusals.ts';
 import { StepRunner, type StepRunnerPorts } from './step-runner.ts';
 import type { Work } from './step-work.ts';
+import { warnIfUncommitted } from './uncommitted.ts';
 
 export interface StepPorts extends StepRunnerPorts {
   /** Stores the first list outside a step, in the form that Python and earlier releases read. */
@@ -115,6 +116,7 @@ export class Steps {
       inItem: async (key, itemActivity, work) => {
         const item = parent.open('item', `${path}/${JSON.stringify(key)}`, itemActivity);
         await item.run(work);
+        warnIfUncommitted(task);
         // `runTask` returns the results of all steps.
         return journal.hasStepsIn(item.path) && !task.isCapturing ? [...item.loopPaths, item.path] : item.loopPaths;
       },

@@ -2,6 +2,7 @@
  * Runs a step as another task, its *child*. The journal has each step's calls in the order of its starts, so that a later
  * run sees the same failures in the same order, and then waits for the call that is still open.
  */
+import { createHash, randomUUID } from 'node:crypto';
 import type { Backend } from '../../../../backend/backend.ts';
 import type { TaskCall } from '../../../../canvas/canvas-app.ts';
 import type { AnySignature } from '../../../../canvas/signature.ts';
@@ -14,7 +15,7 @@ import { FAILURE, PENDING, READY_STATES, SUCCESS } from '../../../../protocol/st
 import { parseIso8601 } from '../../../../protocol/values/iso8601.ts';
 import { waitsOf } from '../../../../protocol/waits.ts';
 import { valueOf } from '../../../../results/value.ts';
-import type { TaskContext } from '../../../../tasks/context/context.ts';
+import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import { headerConfigOf } from '../../../../tasks/context/passed-headers.ts';
 import { Chunker } from '../../../../util/async/chunker.ts';
 import { hashOf } from '../../store/call.ts';
@@ -24,12 +25,16 @@ import { ChildSender } from './child-sender.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { OpenWaits, Wait } from './open-waits.ts';
 import { attemptOf, isOfAttempt, type Replay } from '../outcomes/step-failures.ts';
+import { isWholeCopy } from '../outcomes/stored-error.ts';
 
 /** How long after its send a child may take before the parent gives up its slot. */
 const MAX_HOLD_MS = 1000;
 /** A child that another app sends may store its result elsewhere, so it is polled, after a quarter of the time waited so far. */
 const POLL_MS = { min: 500, max: 30_000 };
 const MAX_READ_IDS = 500;
+
+/** A random id for each definition of a task in this process. */
+const loadIds = new WeakMap<object, string>();
 
 /** One start of a step that is a call. */
 export interface CallStep {
@@ -72,17 +77,39 @@ export class ChildCalls {
     );
   }
 
-  /** Returns the error for a start whose task or arguments differ from those of its stored call, if that is not allowed. */
+  /**
+   * Compares a start's task and arguments with those of its stored call. Returns an error if only a mistake in the handler
+   * explains a difference. Otherwise the stored call counts.
+   */
   mismatch({ name, signature, throwsSnooze }: CallStep): Error | undefined {
     const call = this.#currentCall(name);
     if (signature === undefined || call?.hash === undefined || call.hash === this.#hashOf(signature)) return undefined;
     const text = `step "${name}" calls ${signature.task} with other arguments than in an earlier run`;
     const advice = 'Compute the arguments in a step, so that each run has the same';
-    // Released programs may pass the present time, and a retry may change the arguments on purpose.
-    if (!throwsSnooze && isOfAttempt(call, this.#task.request)) return new IllegalStateError(`${text}. ${advice}`);
-    if (!this.#hasWarned) this.#task.logger.warn(`${text}, but gets the outcome of the earlier call. ${advice}`);
+    // Released programs may pass the present time to `task.step(name, signature)`.
+    if (!throwsSnooze && this.#expectsSameArguments(call)) return new IllegalStateError(`${text}. ${advice}`);
+    const { job, log, logger } = this.#task;
+    if (!this.#hasWarned)
+      (job.isJob ? log : logger).warn(
+        `${text}, but gets the outcome of the earlier call. That is expected after a deploy, retry or resume. If there was none: ${advice}`,
+      );
     this.#hasWarned = true;
     return undefined;
+  }
+
+  /** Returns false if a deploy, a retry, a resume or the masked copy of an error may have changed a call's arguments. */
+  #expectsSameArguments({ author }: ChildCall): boolean {
+    const failures = [...this.#journal.notes('failures').values()].flat();
+    return author === this.#author && failures.every(({ error }) => isWholeCopy(error));
+  }
+
+  /** A deploy loads the task anew, so the same definition rules one out. */
+  get #author(): string {
+    const { task: definition } = partsOf(this.#task);
+    const { id, retries } = this.#task.request;
+    const load = loadIds.get(definition) ?? randomUUID();
+    loadIds.set(definition, load);
+    return createHash('sha256').update(`${load} ${id} ${retries}`).digest('base64url').slice(0, 8);
   }
 
   /** Call this once for each start. Returns undefined unless the call of that start has failed. */
@@ -240,7 +267,7 @@ export class ChildCalls {
 
   #newCall(signature: AnySignature): ChildCall {
     const [dueMs, hash] = [dueTimeOf(signature), this.#hashOf(signature)];
-    return { id: newChildId(), isSent: false, dueMs, hash, ...attemptOf(this.#task.request) };
+    return { id: newChildId(), isSent: false, dueMs, hash, author: this.#author, ...attemptOf(this.#task.request) };
   }
 
   #hashOf({ task, args, kwargs }: AnySignature): string {

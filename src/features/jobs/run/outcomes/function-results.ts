@@ -1,0 +1,57 @@
+/**
+ * Encodes what the functions of steps return, and warns of results that the handler should not rely on. A function that has
+ * returned has done its work. So if its result cannot be stored, it does not run again until its failed job is resumed.
+ */
+import { EncodeError } from '../../../../errors.ts';
+import { isLaterAttempt } from '../../../../protocol/origin.ts';
+import { warnIfEmptied, warnOnce } from '../../../../protocol/values/emptied.ts';
+import type { TaskContext } from '../../../../tasks/context/context.ts';
+import { withoutAutoretry } from '../../../../tasks/retry.ts';
+import { errorMessage } from '../../../../util/values/error-message.ts';
+import type { Journal } from '../journal/journal.ts';
+import { isOfAttempt } from './step-failures.ts';
+import { encodeResult } from './step-result.ts';
+
+export class FunctionResults {
+  readonly #task: TaskContext;
+  readonly #journal: Journal;
+  /** The steps whose results this run could not store. */
+  #unstored: Set<string> | undefined;
+
+  constructor(task: TaskContext, journal: Journal) {
+    this.#task = task;
+    this.#journal = journal;
+  }
+
+  /** Call this before a step's function. @throws EncodeError if the function has returned before, in vain. */
+  refuseRepeat(name: string): void {
+    const note = this.#journal.notes('unstored').get(name);
+    if (note === undefined) return;
+    const { request } = this.#task;
+    const isRetried =
+      isLaterAttempt(request, request.headers) && isOfAttempt({ retries: Infinity, parentId: note.parentId }, request);
+    if (isRetried || this.#unstored?.has(name) === true) throw withoutAutoretry(new EncodeError(note.message));
+    this.#journal.saveNote('unstored', name, undefined).catch(() => undefined);
+  }
+
+  /** @throws EncodeError */
+  encode(name: string, value: unknown): string {
+    const task = this.#task;
+    const what = `the result of step "${name}"`;
+    const warn = (): void =>
+      warnOnce(
+        task,
+        `${what} is stored without its functions and its driver's internals. Return only the data that you need, such as result.rows`,
+        'reduced result',
+      );
+    try {
+      return warnIfEmptied(task, what, () => encodeResult(name, value, warn));
+    } catch (error) {
+      const message = `${errorMessage(error)}. Its function has done its work, so only a resume or a new call runs it again`;
+      (this.#unstored ??= new Set()).add(name);
+      // The step's failure is written with it, and meets the same error.
+      this.#journal.saveNote('unstored', name, { parentId: task.request.id, message }).catch(() => undefined);
+      throw withoutAutoretry(new EncodeError(message, { cause: (error as Error).cause }));
+    }
+  }
+}
