@@ -6,12 +6,14 @@ export const SUITES = /** @type {const} */ ([
   ...['static', 'unit', 'golden', 'integration', 'compat', 'interop', 'conformance'],
 ]);
 
+export const SPEEDS = /** @type {const} */ (['quick', 'long', 'release']);
+
 /** @typedef {typeof SUITES[number]} Suite */
-/** @typedef {'quick' | 'long'} Speed files.mjs says which files are quick. Celery's own suite is long */
+/** @typedef {typeof SPEEDS[number]} Speed files.mjs gives each file its speed. Celery's own suite is long */
 /**
  * @typedef {{
  *   suites: Suite[], paths: string[], flags: string[], speeds: Speed[],
- *   changed: boolean, watch: boolean, install: boolean, help: boolean, shard?: string,
+ *   release: boolean, changed: boolean, watch: boolean, install: boolean, help: boolean, shard?: string,
  * }} TestRequest
  */
 
@@ -29,8 +31,8 @@ export function suiteOf(path) {
 
 /**
  * Selects all suites, unless a suite or a path is given. A path below test/ selects the suite of its folder. Any other
- * word is a file pattern for all Jest suites. Without `--long` or `--all`, only quick tests run, unless a path or a
- * name selects tests. `--watch` implies `--changed`, unless a path or a name selects tests.
+ * word is a file pattern for all Jest suites. Without `--long`, `--all` or `--release`, only quick tests run, unless a
+ * path or a name selects tests. `--watch` implies `--changed`, unless a path or a name selects tests.
  * @param {readonly string[]} words
  * @returns {TestRequest}
  */
@@ -43,6 +45,7 @@ export function readArguments(words) {
     paths: [],
     flags: [],
     speeds: [],
+    release: false,
     changed: false,
     watch: false,
     install: false,
@@ -57,6 +60,7 @@ export function readArguments(words) {
     else if (word === '--watch') request.watch = true;
     else if (word === '--long') request.speeds = ['long'];
     else if (word === '--all') request.speeds = ['quick', 'long'];
+    else if (word === '--release') request.release = true;
     else if (word === '--shard') request.shard = words[(at += 1)] ?? '';
     else if (word.startsWith('--shard=')) request.shard = word.slice('--shard='.length);
     else if (suite) suites.add(suite);
@@ -71,7 +75,8 @@ export function readArguments(words) {
   const isNamed =
     request.paths.length > 0 || request.flags.some((flag) => flag === '-t' || flag === '--testNamePattern');
   if (request.watch && !isNamed) request.changed = true;
-  if (request.speeds.length === 0) request.speeds = isNamed && !request.changed ? ['quick', 'long'] : ['quick'];
+  if (request.release) request.speeds = [...SPEEDS];
+  if (request.speeds.length === 0) request.speeds = isNamed && !request.changed ? [...SPEEDS] : ['quick'];
   // Lint and Celery's suite have no test files or names to choose from.
   const isNarrowed = isNamed || request.changed;
   request.suites = SUITES.filter((name) => {

@@ -8,7 +8,7 @@ import { BootstrapError, reasonOf } from '../bootstrap/log.mjs';
 import { inRoot } from '../bootstrap/paths.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { suiteOf } from './arguments.mjs';
-import { isQuick } from './files.mjs';
+import { speedOf } from './files.mjs';
 import { modulesOf, readModule } from './imports.mjs';
 
 /** Folders whose tests with servers are in a folder of another name. */
@@ -46,7 +46,7 @@ export async function changedFiles(cwd = inRoot()) {
  */
 export function testsOf(path, tests) {
   const file = inRoot(path);
-  if (AFFECTS_ALL.test(path)) return tests.filter(isQuick);
+  if (AFFECTS_ALL.test(path)) return tests.filter((test) => speedOf(test) === 'quick');
   if (path.endsWith('.test.ts')) return tests.filter((test) => test === file);
   if (path.startsWith('test/') && !path.endsWith('.md')) return tests.filter((test) => uses(test, file));
   return tests.filter(

@@ -6,10 +6,17 @@ import { join, relative } from 'node:path';
 import { inRoot } from '../bootstrap/paths.mjs';
 import { suiteOf } from './arguments.mjs';
 
-/** The files with servers that `npm test` runs. test/quick.json lists a few short ones for each feature. */
-export const QUICK_WITH_SERVERS = Object.values(
-  /** @type {Record<string, string[]>} */ (JSON.parse(readFileSync(inRoot('test', 'quick.json'), 'utf8'))),
-).flatMap((names) => names.map((name) => inRoot('test', `${name}.test.ts`)));
+/** @param {string} list - a file in `test`, with the names of test files by topic */
+const readList = (list) =>
+  Object.values(
+    /** @type {Record<string, string[]>} */ (JSON.parse(readFileSync(inRoot('test', list), 'utf8'))),
+  ).flatMap((names) => names.map((name) => inRoot('test', `${name}.test.ts`)));
+
+/** The files with servers that `npm test` runs: a few short ones for each feature. */
+export const QUICK_WITH_SERVERS = readList('quick.json');
+
+/** The slow checks of parts that seldom change, which only `npm run test:release` runs. */
+export const RELEASE_ONLY = readList('release.json');
 
 /** @param {string} file */
 export const isLong = (file) => /\.long\.test\.[jt]s$/.test(file);
@@ -18,10 +25,14 @@ export const isLong = (file) => /\.long\.test\.[jt]s$/.test(file);
 export const needsServers = (file) => !['unit', 'golden'].includes(suiteOf(relative(inRoot(), file)) ?? '');
 
 /**
- * Returns true if `npm test` runs the file. `npm run test:long` runs all others.
+ * Returns the command that runs the file: `npm test` (quick), `npm run test:long`, or only `npm run test:release`.
  * @param {string} file
+ * @returns {import('./arguments.mjs').Speed}
  */
-export const isQuick = (file) => (needsServers(file) ? QUICK_WITH_SERVERS.includes(file) : !isLong(file));
+export function speedOf(file) {
+  if (RELEASE_ONLY.includes(file)) return 'release';
+  return (needsServers(file) ? QUICK_WITH_SERVERS.includes(file) : !isLong(file)) ? 'quick' : 'long';
+}
 
 /**
  * @param {string} suite
@@ -35,7 +46,7 @@ export function testFilesOf(suite, { speeds, paths }) {
   const patterns = paths.map((path) => new RegExp(path.replace(/^\.\//, ''), 'i'));
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .map((name) => join(folder, name))
-    .filter((file) => file.endsWith('.test.ts') && speeds.includes(isQuick(file) ? 'quick' : 'long'))
+    .filter((file) => file.endsWith('.test.ts') && speeds.includes(speedOf(file)))
     .filter((file) => patterns.length === 0 || patterns.some((pattern) => pattern.test(file)));
 }
 

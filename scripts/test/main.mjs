@@ -34,13 +34,14 @@ import { closingLine, isGood, NOTHING, progressLine, sum } from './tally.mjs';
 import { inPythonZone, NODE_ZONE } from './time-zones.mjs';
 import { watch } from './watch.mjs';
 
-const USAGE = `Usage: npm test -- [SUITE ...] [PATH ...] [-t NAME] [--changed] [--watch] [--long | --all] [--shard N/M] [--install-redis]
+const USAGE = `Usage: npm test -- [SUITE ...] [PATH ...] [-t NAME] [--changed] [--watch] [--long | --all | --release] [--shard N/M] [--install-redis]
   SUITE      static, unit, golden, integration, compat, interop or conformance
   PATH       a test file or folder, or a part of its path
   -t NAME    the tests whose names match. Other flags go to Jest too
   --changed  the tests of the files that differ from main
   --watch    repeats --changed, or the given tests, after each change
-  --long     the tests that npm test leaves out; --all: both
+  --long     the further tests of continuous integration; --all: both
+  --release  every test, with all releases, databases, package managers and seeds
   --shard    part N of M parts of about equal duration, for M machines
 `;
 
@@ -93,7 +94,7 @@ async function runSuites() {
   /** @type {import('./tally.mjs').Tally[]} */
   const tallies = [];
   const needsRedis = selected.some(needsServers) || wants('conformance');
-  const env = { ...withoutCelerySettings(process.env), TZ: NODE_ZONE };
+  const env = { ...withoutCelerySettings(process.env), TZ: NODE_ZONE, CELERIAC_TEST_RELEASE: String(request.release) };
 
   // A first run mostly waits for downloads, so Python's packages are installed concurrently with npm's.
   const installed = ensureNodeModules({ log });
@@ -130,6 +131,7 @@ async function runSuites() {
     ? await runConformanceInTests(
         celery,
         running.then(() => undefined),
+        { whole: request.release },
       )
     : { tally: NOTHING, unsteady: [] };
   const results = await running;
@@ -147,8 +149,8 @@ async function runSuites() {
     }
   });
   for (const line of describeSlowest(results)) log.plain(line);
-  // Flags may select only some tests of a file, which would distort its duration.
-  if (flags.length === 0) writeDurations(results);
+  // Flags may select fewer tests of a file, and a release runs more. Either would distort its duration.
+  if (flags.length === 0 && !request.release) writeDurations(results);
   const allUnsteady = [...celerys.unsteady, ...unsteady];
   for (const line of describeUnsteady(allUnsteady)) log.plain(line);
   return sum([...tallies, celerys.tally, tally, tallyOfUnsteady(allUnsteady)]);

@@ -1,6 +1,7 @@
 /* Turns the arguments of `npm test` into a list of test files, and explains what `--changed` leaves out. */
 import { existsSync } from 'node:fs';
 import { inRoot } from '../bootstrap/paths.mjs';
+import { SPEEDS } from './arguments.mjs';
 import { testsOf } from './changed.mjs';
 import { isLong, testFilesOf } from './files.mjs';
 
@@ -12,7 +13,7 @@ import { isLong, testFilesOf } from './files.mjs';
  */
 export function selectFiles({ suites, speeds, paths }, changed, log) {
   if (changed === undefined) return suites.flatMap((suite) => testFilesOf(suite, { speeds, paths }));
-  const tests = suites.flatMap((suite) => testFilesOf(suite, { speeds: ['quick', 'long'], paths }));
+  const tests = suites.flatMap((suite) => testFilesOf(suite, { speeds: SPEEDS, paths }));
   const found = changed.map((path) => ({ path, tests: testsOf(path, tests) }));
   const untested = found.filter(({ path, tests }) => tests.length === 0 && existsSync(inRoot(path)));
   if (untested.length > 0) log.step('test', `no test is selected by ${untested.map(({ path }) => path).join(', ')}`);

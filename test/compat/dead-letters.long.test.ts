@@ -6,10 +6,10 @@ import { promisify } from 'node:util';
 import { Celeriac } from '../../src/index.ts';
 import { startTestWorker } from '../../src/testing/index.ts';
 import { autoClose, useRedis } from '../support/fixture.ts';
-import { releasedCheckout, RELEASES, whyNotReleased } from '../support/released.ts';
+import { releasedCheckout, CHECKED_RELEASES, whyNotReleased } from '../support/released.ts';
 import { until } from '../support/until.ts';
 
-const missing = await whyNotReleased(RELEASES[0]);
+const missing = await whyNotReleased(CHECKED_RELEASES[0]);
 
 const server = useRedis();
 let url: string;
@@ -26,7 +26,7 @@ beforeAll(async () => {
   autoClose(await startTestWorker(app));
 });
 
-(missing === undefined ? test : test.skip).each(RELEASES)(
+(missing === undefined ? test : test.skip).each(CHECKED_RELEASES)(
   'the CLI of %s lists and requeues the dead letter of a permanently failed task',
   async (commit) => {
     isFixed = false;

@@ -12,16 +12,16 @@ import { testPort } from '../support/channel.ts';
 import { autoClose, tempFolder, useRedis } from '../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../support/processes.ts';
 import { calls, Proxy } from '../support/proxy.ts';
-import { releasedCheckout, RELEASES, whyNotReleased } from '../support/released.ts';
+import { CHECKED_RELEASES, releasedCheckout, releasesSince, whyNotReleased } from '../support/released.ts';
 import { until } from '../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', 'fixtures', 'apps', 'upgraded.mjs');
 const PARTS = 5;
 
-const missing = await whyNotReleased(RELEASES[0]);
+const missing = await whyNotReleased(CHECKED_RELEASES[0]);
 const withHistory = missing === undefined ? describe : describe.skip;
 
-type Version = (typeof RELEASES)[number] | 'current';
+type Version = (typeof CHECKED_RELEASES)[number] | 'current';
 
 const server = useRedis();
 /** The options that start each version's worker: the same program, installed beside it. */
@@ -29,7 +29,7 @@ const versions = new Map<Version, { app: string; checkout?: string }>([['current
 
 beforeAll(async () => {
   if (missing !== undefined) return;
-  for (const commit of RELEASES) {
+  for (const commit of CHECKED_RELEASES) {
     const checkout = await releasedCheckout(commit);
     const app = join(checkout, 'upgraded.mjs');
     copyFileSync(APP, app);
@@ -61,7 +61,7 @@ class Deployment {
   }
 }
 
-withHistory.each(RELEASES)(
+withHistory.each(CHECKED_RELEASES)(
   `a worker of %s beside a current worker${missing === undefined ? '' : ` (skipped: ${missing})`}`,
   (commit) => {
     let deployment: Deployment;
@@ -104,7 +104,7 @@ withHistory.each(RELEASES)(
 );
 
 withHistory.each<[Version, Version]>(
-  RELEASES.flatMap((commit): [Version, Version][] => [
+  CHECKED_RELEASES.flatMap((commit): [Version, Version][] => [
     [commit, 'current'],
     ['current', commit],
   ]),
@@ -200,7 +200,7 @@ withHistory('a current worker that died before it validated its batch', () => {
     deployment = new Deployment();
   });
 
-  test.each(RELEASES)(
+  test.each(CHECKED_RELEASES)(
     'a worker of %s runs the fetched messages, and dead-letters the malformed one',
     async (commit) => {
       const { redis, app } = deployment;
@@ -242,7 +242,7 @@ withHistory('the wait lists of limits, shared with an older release', () => {
   const waiting = async (): Promise<number> =>
     Number(await deployment.redis.command('ZCARD', 'celeriac:waiting:celery'));
 
-  test.each(RELEASES.slice(1))(
+  test.each(releasesSince('04f51eb'))(
     'a worker of %s and a current one share a concurrency limit, and the current one finishes the backlog',
     async (commit) => {
       const env = { CELERIAC_QUEUE_LIMITS: JSON.stringify({ celery: { fairBy: 'customer', concurrency: 3 } }) };

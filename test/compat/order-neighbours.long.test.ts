@@ -6,12 +6,12 @@ import { Celeriac, type AsyncResult } from '../../src/index.ts';
 import { testPort } from '../support/channel.ts';
 import { autoClose, tempFolder, useRedis } from '../support/fixture.ts';
 import { startWorker } from '../support/processes.ts';
-import { releasedCheckout, RELEASES, whyNotReleased } from '../support/released.ts';
+import { releasedCheckout, releasesSince, whyNotReleased } from '../support/released.ts';
 import { startsByDocument, upTo } from '../support/starts.ts';
 import { until } from '../support/until.ts';
 
 /** The first two releases have no `keepOrder`. */
-const [, , ...WITH_ORDER] = RELEASES;
+const WITH_ORDER = releasesSince('a1af68a');
 const APP = join(import.meta.dirname, '..', 'fixtures', 'apps', 'ordered.mjs');
 const missing = await whyNotReleased(WITH_ORDER[0]);
 

@@ -8,14 +8,14 @@ import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { autoClose, tempFolder, useRedis } from '../support/fixture.ts';
 import { startWorker } from '../support/processes.ts';
-import { releasedCheckout, RELEASES, whyNotReleased } from '../support/released.ts';
+import { releasedCheckout, releasesSince, whyNotReleased } from '../support/released.ts';
 import { linesOf } from '../support/run-lines.ts';
 import { makeDue } from '../support/time-passes.ts';
 import { until } from '../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', 'fixtures', 'apps', 'limits.mjs');
 /** The first release has no unique tasks. */
-const [, ...WITH_UNIQUE] = RELEASES;
+const WITH_UNIQUE = releasesSince('04f51eb');
 const keys = new BrokerKeys();
 const missing = await whyNotReleased(WITH_UNIQUE[0]);
 

@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { CHECKED_RELEASES } from './released.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 
@@ -11,7 +12,8 @@ const root = join(import.meta.dirname, '..', '..');
  */
 export async function runCheck(check: string): Promise<string> {
   const args = [join(root, 'test', 'compat', check), root];
-  const { stdout } = await promisify(execFile)(process.execPath, args, { maxBuffer: 2 ** 26 }).catch(
+  const env = { ...process.env, COMPAT_RELEASES: CHECKED_RELEASES.join(',') };
+  const { stdout } = await promisify(execFile)(process.execPath, args, { env, maxBuffer: 2 ** 26 }).catch(
     (error: unknown) => {
       const { stdout: out, stderr } = error as { stdout: string; stderr: string };
       const broken = out.split('\n').filter((line) => !line.startsWith('whole '));

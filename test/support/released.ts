@@ -15,12 +15,20 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { isReleaseRun } from './release-run.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const run = promisify(execFile);
 
 /** The commits that count as released, the oldest first. */
 export const RELEASES = ['b8a4c1d', '04f51eb', 'a1af68a', 'cd553b5', 'a89ae09', 'ffc54dd', 'b2a4dc2'] as const;
+
+/** The releases that this run checks: all before a release, and otherwise the last two. */
+export const CHECKED_RELEASES = RELEASES.slice(isReleaseRun ? 0 : -2);
+
+/** Returns the checked releases that have a feature which came with `first`. */
+export const releasesSince = (first: (typeof RELEASES)[number]) =>
+  CHECKED_RELEASES.filter((commit) => RELEASES.indexOf(commit) >= RELEASES.indexOf(first));
 
 /** Returns why a commit is unavailable (as in a shallow clone or a tarball), or undefined if it is available. */
 export async function whyNotReleased(commit: string): Promise<string | undefined> {

@@ -134,7 +134,8 @@ interface Modules {
   };
   'test/files': {
     QUICK_WITH_SERVERS: string[];
-    isQuick: (file: string) => boolean;
+    RELEASE_ONLY: string[];
+    speedOf: (file: string) => string;
     testFilesOf: (suite: string, request: { speeds: string[]; paths: string[] }) => string[];
     describeSlowest: (
       results: ReadonlyMap<string, { seconds?: number; cpuSeconds?: number }>,

@@ -5,7 +5,7 @@
  *   node history.mjs <built checkout>                      opens each history.rdb beside this file
  *   node history.mjs <built checkout> --make <folder>      makes one
  */
-import { copyFileSync, existsSync, mkdirSync, readdirSync, realpathSync } from 'node:fs';
+import { copyFileSync, mkdirSync, realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -24,6 +24,7 @@ import {
   startRedis,
   until,
 } from '../lib/processes.mjs';
+import { foldersWith } from '../lib/releases.mjs';
 
 const here = (name) => fileURLToPath(new URL(name, import.meta.url));
 const [checkout, verb, target] = process.argv.slice(2);
@@ -47,7 +48,7 @@ app.task('charge', (order, card) => {
 
 try {
   if (verb === '--make') await make(resolve(target));
-  else for (const name of readdirSync(here('.'))) if (existsSync(here(`${name}/history.rdb`))) await check(here(name));
+  else for (const dump of foldersWith('history.rdb')) await check(dump);
 } finally {
   await cleanUp();
 }

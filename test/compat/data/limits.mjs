@@ -6,7 +6,7 @@
  *   node limits.mjs <built checkout>                      opens each limits.rdb beside this file
  *   node limits.mjs <built checkout> --make <folder>      makes one
  */
-import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -23,6 +23,7 @@ import {
   startRedis,
   until,
 } from '../lib/processes.mjs';
+import { foldersWith } from '../lib/releases.mjs';
 
 const here = (name) => fileURLToPath(new URL(name, import.meta.url));
 const [checkout, verb, target] = process.argv.slice(2);
@@ -34,7 +35,7 @@ const items = [];
 
 try {
   if (verb === '--make') await make(resolve(target));
-  else for (const name of readdirSync(here('.'))) if (existsSync(here(`${name}/limits.rdb`))) await check(here(name));
+  else for (const dump of foldersWith('limits.rdb')) await check(dump);
 } finally {
   await cleanUp();
 }

@@ -17,9 +17,9 @@ import { scenarioOf, type Scenario } from './steps.ts';
 const { CELERIAC_TEST_MODEL_RUNS: runs, CELERIAC_TEST_MODEL_SEED: firstSeed } = process.env;
 /**
  * These reach order, replace, rerun, debounce, tokens, time limits, kills, Python, two workers, dropped replies, sends
- * after a revoke, and outages with early and late acknowledgement.
+ * after a revoke, and outages with early and late acknowledgement. Only a release runs them all.
  */
-const CHOSEN_SEEDS = [8, 23, 33, 120, 225, 254];
+const CHOSEN_SEEDS = [8, 23, 33, 120, 225, 254].slice(0, isReleaseRun ? undefined : 3);
 const SEEDS =
   firstSeed === undefined ? CHOSEN_SEEDS : Array.from({ length: Number(runs ?? 1) }, (_, i) => Number(firstSeed) + i);
 /** Longer than the slowest check for a waiting task. */

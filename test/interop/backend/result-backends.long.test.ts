@@ -12,6 +12,7 @@ import { chord } from '../../../src/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import type { CeleryVersion } from '../../support/processes.ts';
 import { freePort } from '../../support/redis.ts';
+import { isReleaseRun } from '../../support/release-run.ts';
 import { script, type DatabaseServer } from '../../support/scripts.ts';
 import { until } from '../../support/until.ts';
 import { backendContract, record } from './contract.ts';
@@ -47,65 +48,68 @@ describe.each<['postgresql' | 'mariadb', Pair[]]>([
     server = autoClose(await startDatabase(engine, { port: await freePort(), log: silentLog }));
   });
 
-  describe.each(pairs)('%s with Celery %s', (kind, celery) => {
-    let site: Site;
-    beforeAll(async () => {
-      const database = await server.create(kind.replace(/\W/u, '_'));
-      site = await new Site({ redis, kind, celery, database }).migrate();
-    });
+  describe.each(isReleaseRun ? pairs : pairs.filter(([, celery]) => celery === 'today'))(
+    '%s with Celery %s',
+    (kind, celery) => {
+      let site: Site;
+      beforeAll(async () => {
+        const database = await server.create(kind.replace(/\W/u, '_'));
+        site = await new Site({ redis, kind, celery, database }).migrate();
+      });
 
-    backendContract(kind, () => site);
-    inDatabase(() => site);
-    worksWithPython(() => site, { withFlower: engine === 'postgresql' });
-    if (kind === 'django-db') djangoChords(() => site);
-    if (engine === 'postgresql') killedAtTheBody(() => site, ['command', 'reply']);
+      backendContract(kind, () => site);
+      inDatabase(() => site);
+      worksWithPython(() => site, { withFlower: engine === 'postgresql' });
+      if (kind === 'django-db') djangoChords(() => site);
+      if (engine === 'postgresql') killedAtTheBody(() => site, ['command', 'reply']);
 
-    test('a result that the database rejects does not affect other writes', async () => {
-      const backend = await site.app().backend();
-      const id = randomUUID();
-      const refused = [record('x'.repeat(300), 'SUCCESS')];
-      // More than max_allowed_packet.
-      if (engine === 'mariadb') refused.push(record(randomUUID(), 'SUCCESS', 'x'.repeat(17 * 1024 * 1024)));
-      const outcomes = await Promise.allSettled(
-        [...refused, record(id, 'SUCCESS', 1)].map((each) => backend.store(each)),
-      );
-      expect(outcomes).toMatchObject([
-        ...refused.map(() => ({ reason: expect.any(BackendError) })),
-        { status: 'fulfilled' },
-      ]);
-      expect(await backend.fetch(id)).toMatchObject({ result: 1 });
-    });
+      test('a result that the database rejects does not affect other writes', async () => {
+        const backend = await site.app().backend();
+        const id = randomUUID();
+        const refused = [record('x'.repeat(300), 'SUCCESS')];
+        // More than max_allowed_packet.
+        if (engine === 'mariadb') refused.push(record(randomUUID(), 'SUCCESS', 'x'.repeat(17 * 1024 * 1024)));
+        const outcomes = await Promise.allSettled(
+          [...refused, record(id, 'SUCCESS', 1)].map((each) => backend.store(each)),
+        );
+        expect(outcomes).toMatchObject([
+          ...refused.map(() => ({ reason: expect.any(BackendError) })),
+          { status: 'fulfilled' },
+        ]);
+        expect(await backend.fetch(id)).toMatchObject({ result: 1 });
+      });
 
-    test('a wrong password causes an authentication error, and is hidden in the displayed URL', async () => {
-      const wrong = (url: unknown): unknown => String(url).replace(/:[^:@]+@/u, ':mistaken@');
-      const setting = kind === 'db+' ? 'result_backend' : 'celeriac_django_database_url';
-      const backend = await site.app({ [setting]: wrong(site.settings[setting]) }).backend();
-      await expect(backend.fetch('a')).rejects.toThrow(/password authentication failed|Access denied/u);
-      expect(backend.displayUrl).not.toContain('mistaken');
-    });
+      test('a wrong password causes an authentication error, and is hidden in the displayed URL', async () => {
+        const wrong = (url: unknown): unknown => String(url).replace(/:[^:@]+@/u, ':mistaken@');
+        const setting = kind === 'db+' ? 'result_backend' : 'celeriac_django_database_url';
+        const backend = await site.app({ [setting]: wrong(site.settings[setting]) }).backend();
+        await expect(backend.fetch('a')).rejects.toThrow(/password authentication failed|Access denied/u);
+        expect(backend.displayUrl).not.toContain('mistaken');
+      });
 
-    test('no result or chord body is lost when the database and then the worker are killed under load', async () => {
-      const app = site.app({ result_backend_transport_options: { retry_policy: { max_retries: 1 } } });
-      const s = calling(app);
-      const numbers = Array.from({ length: 300 }, (_, at) => at);
-      const result = await chord(
-        numbers.map((at) => s('node.slow', at)),
-        s('node.echo'),
-      ).applyAsync();
-      const body = result.get({ timeout: 200, followParents: false });
-      const first = await site.startWorker({ settings: LATE });
-      await until('some have ended', () => first.output().split('succeeded').length > 20);
-      await server.kill();
-      await until('results wait', () => first.output().includes('cannot write results'));
-      // Its results are in memory only, so it must not have acknowledged their tasks.
-      await first.kill();
-      const second = await site.startWorker({ settings: LATE });
-      await until('results wait again', () => second.output().includes('cannot write results'));
-      await server.start();
-      expect(await body).toEqual(numbers);
-      expect(second.output()).toContain('results can be written again');
-    });
-  });
+      test('no result or chord body is lost when the database and then the worker are killed under load', async () => {
+        const app = site.app({ result_backend_transport_options: { retry_policy: { max_retries: 1 } } });
+        const s = calling(app);
+        const numbers = Array.from({ length: 300 }, (_, at) => at);
+        const result = await chord(
+          numbers.map((at) => s('node.slow', at)),
+          s('node.echo'),
+        ).applyAsync();
+        const body = result.get({ timeout: 200, followParents: false });
+        const first = await site.startWorker({ settings: LATE });
+        await until('some have ended', () => first.output().split('succeeded').length > 20);
+        await server.kill();
+        await until('results wait', () => first.output().includes('cannot write results'));
+        // Its results are in memory only, so it must not have acknowledged their tasks.
+        await first.kill();
+        const second = await site.startWorker({ settings: LATE });
+        await until('results wait again', () => second.output().includes('cannot write results'));
+        await server.start();
+        expect(await body).toEqual(numbers);
+        expect(second.output()).toContain('results can be written again');
+      });
+    },
+  );
 
   test('db+ uses the configured table names, and Python reads the stored result', async () => {
     const settings = { database_table_names: { task: 'My "tasks"', group: 'my_groups' }, result_extended: false };

@@ -13,6 +13,7 @@ import { testPort } from '../../support/channel.ts';
 import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { launch, type RunningWorker } from '../../support/processes.ts';
 import { freePort } from '../../support/redis.ts';
+import { releaseTest } from '../../support/release-run.ts';
 import { startSentrySink } from '../../support/sentry-sink.ts';
 import { until } from '../../support/until.ts';
 
@@ -159,7 +160,7 @@ test(
   INSTALL_MS,
 );
 
-test(
+releaseTest(
   'in the clone, npm run worker builds only if the build is missing, and TERM reaches the worker',
   async () => {
     const line = 'npm run worker -- -A examples/quickstart/tasks.mjs -l info';
@@ -176,7 +177,7 @@ test(
   INSTALL_MS,
 );
 
-test(
+releaseTest(
   "when installed from a tarball, celeriac uses the project's own packages, also in a bundled sender",
   async () => {
     await shell(clone, 'npm pack');
@@ -199,7 +200,7 @@ test(
   INSTALL_MS,
 );
 
-test(
+releaseTest(
   "when installed with pnpm, celeriac uses the project's own packages",
   async () => {
     const pnpm = join(await newProject('tools', 'npm install pnpm@10.34.9'), 'node_modules', '.bin', 'pnpm');
@@ -209,7 +210,7 @@ test(
   INSTALL_MS,
 );
 
-test(
+releaseTest(
   "when installed from git, celeriac builds itself and uses the project's own packages",
   async () => {
     // The first test has installed every tool and checked every type, so this repository spares npm most of both.
@@ -231,7 +232,7 @@ test(
   INSTALL_MS,
 );
 
-test(
+releaseTest(
   "a production install never builds, and the container image's layout uses the project's own packages",
   async () => {
     const production = join(folder, 'production');

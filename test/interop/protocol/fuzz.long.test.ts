@@ -1,5 +1,5 @@
 /**
- * Feeds 20,000 corrupted recordings of real Celery messages to a live worker. The worker must keep running and leak no
+ * Feeds thousands of corrupted recordings of real Celery messages to a live worker. The worker must keep running and leak no
  * holds, and Python must be able to restore the messages of a killed worker. Every message must be accounted for: it
  * ran, has a stored result, waits for its ETA, or is in the quarantine with its bytes intact.
  */
@@ -17,6 +17,7 @@ import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { mutate, type Recording } from '../../support/mutations.ts';
 import { python, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { seededRandom } from '../../support/random.ts';
+import { isReleaseRun } from '../../support/release-run.ts';
 import { until } from '../../support/until.ts';
 
 /**
@@ -24,7 +25,8 @@ import { until } from '../../support/until.ts';
  * further.
  */
 const SEED = Number(process.env['CELERIAC_TEST_SEED'] ?? 452_858);
-const MESSAGES = Number(process.env['CELERIAC_TEST_FUZZ'] ?? 20_000);
+/** Four batches take each way to the worker. */
+const MESSAGES = Number(process.env['CELERIAC_TEST_FUZZ'] ?? (isReleaseRun ? 20_000 : 8000));
 const BATCH = 2000;
 const STEPS = ['', '\x06\x163', '\x06\x166', '\x06\x169'];
 /** The queue of the worker that gets killed. The surviving worker does not consume it. */

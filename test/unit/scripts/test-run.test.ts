@@ -4,7 +4,7 @@ import { script } from '../../support/scripts.ts';
 
 const { readArguments } = await script('test/arguments');
 const { closingLine, isGood, progressLine, sum, tallyOfFile } = await script('test/tally');
-const { describeSlowest, isQuick, testFilesOf } = await script('test/files');
+const { describeSlowest, RELEASE_ONLY, speedOf, testFilesOf } = await script('test/files');
 const { readJournal } = await script('test/journal');
 const { describeUnsteady, tallyOfUnsteady, tryAgain } = await script('test/second-try');
 const { default: SlowestFirst, estimateWallTime, readDurations } = await script('test/durations');
@@ -24,9 +24,15 @@ describe('the arguments of npm test', () => {
     const files = (request: typeof quick): string[] => WITH_FILES.flatMap((suite) => testFilesOf(suite, request));
     expect([...files(quick), ...files(long)].sort()).toEqual(files(readArguments(['--all'])).sort());
   });
-  test('a path selects quick and long files', () => {
+  test('a release runs all of those, and the files of test/release.json', () => {
+    const request = readArguments(['--release']);
+    expect(request).toMatchObject({ suites: ALL, release: true });
+    const files = (each: typeof request): string[] => WITH_FILES.flatMap((suite) => testFilesOf(suite, each));
+    expect(files(request).sort()).toEqual([...files(readArguments(['--all'])), ...RELEASE_ONLY].sort());
+  });
+  test('a path selects files of every speed', () => {
     const request = readArguments(['./test/unit/scripts/test-run']);
-    expect(request.speeds).toEqual(['quick', 'long']);
+    expect(request.speeds).toEqual(['quick', 'long', 'release']);
     expect(testFilesOf('unit', request)).toEqual([expect.stringMatching(/test-run\.test\.ts$/)]);
   });
   test('named suites run in the standard order', () => {
@@ -67,11 +73,11 @@ test('the list of the slowest files has the CPU time that the journal has of a f
 describe('the recorded durations of test files', () => {
   const durations = Object.entries(readDurations());
   /** On the two cores where they were recorded, three files run at once. */
-  const secondsOf = (quick: boolean): number[] =>
-    durations.filter(([file]) => isQuick(join(process.cwd(), file)) === quick).map(([, seconds]) => seconds);
+  const secondsOf = (speed: string): number[] =>
+    durations.filter(([file]) => speedOf(join(process.cwd(), file)) === speed).map(([, seconds]) => seconds);
   /** The static checks compute for about 80 s, which two cores share. */
   const STATIC_SECONDS = 40;
-  const quick = (STATIC_SECONDS + estimateWallTime(secondsOf(true), 3)) / 60;
+  const quick = (STATIC_SECONDS + estimateWallTime(secondsOf('quick'), 3)) / 60;
   /** A fresh clone installs and builds first. */
   const INSTALL_MINUTES = 2;
 
@@ -84,7 +90,7 @@ describe('the recorded durations of test files', () => {
     expect(quick).toBeLessThan(4);
   });
   test('keep .ci/run within 60 minutes', () => {
-    expect(INSTALL_MINUTES + quick + estimateWallTime(secondsOf(false), 3) / 60).toBeLessThan(60);
+    expect(INSTALL_MINUTES + quick + estimateWallTime(secondsOf('long'), 3) / 60).toBeLessThan(60);
   });
   test('make the runner start files without a recorded duration first, and then the slowest', () => {
     const known = durations.toSorted(([, a], [, b]) => a - b).map(([file]) => ({ path: join(process.cwd(), file) }));

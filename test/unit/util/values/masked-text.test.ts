@@ -39,8 +39,8 @@ test.each(['Authorization', 'proxy-authorization', 'Cookie', 'Set-Cookie', 'X-Ap
   'the value of %s is masked in every notation, wherever the text is cut, and what follows is kept',
   (name) => {
     for (const text of NOTATIONS.map((notation) => notation.replaceAll('NAME', name))) {
-      for (let length = 5; length <= text.length; length += 1)
-        expect(maskedText(text, length, ['iban'])).not.toContain('hun');
+      const cuts = Array.from({ length: text.length - 4 }, (_, at) => maskedText(text, 5 + at, ['iban']));
+      expect(cuts.filter((cut) => cut.includes('hun'))).toEqual([]);
       const masked = maskedText(text, 1024, ['iban']);
       expect(masked).toContain('page');
       expect(maskedText(masked, 1024, ['iban'])).toBe(masked);
