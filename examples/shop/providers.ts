@@ -10,6 +10,12 @@ export async function chargeCard(orderId: number): Promise<void> {
   if (orderId % 31 === 0) throw new CardDeclined(`order ${orderId}: insufficient funds`);
 }
 
+export async function refundCard(orderId: number): Promise<string> {
+  await sleep(randomInt(150, 600));
+  if (orderId % 29 === 0) throw new CardDeclined(`order ${orderId}: the card has been closed`);
+  return `receipt ${orderId}`;
+}
+
 export async function sendMail(orderId: number): Promise<void> {
   await sleep(randomInt(30, 150));
   if (orderId % 97 === 0) throw new MailRejected('550 mailbox unavailable');

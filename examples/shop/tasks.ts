@@ -1,7 +1,7 @@
 /** The worker's tasks. Each can run twice without harm, because both the relay and the worker repeat work after a crash. */
 import { taskCatalog, TimeoutError, type Decimal } from 'celeriac';
 import { app, sql } from './app.ts';
-import { CardDeclined, chargeCard, MailRejected, sendMail } from './providers.ts';
+import { CardDeclined, chargeCard, MailRejected, refundCard, sendMail } from './providers.ts';
 
 export { app };
 
@@ -16,18 +16,27 @@ const capture = app.task('payments.capture', retried, async (orderId: number, am
   await sql`INSERT INTO payments VALUES (${orderId}, ${amount.toString()}) ON CONFLICT DO NOTHING`;
 });
 
+const payBack = app.task('payments.pay_back', { ...retried, job: true }, async (orderId: number) => {
+  const receipt = await refundCard(orderId);
+  await sql`INSERT INTO refunds VALUES (${orderId}) ON CONFLICT DO NOTHING`;
+  return receipt;
+});
+
 /** Waits up to three days for a manager's decision. Meanwhile the job uses no slot, and survives deploys. */
 const refund = app.task('payments.refund', { bind: true, job: true }, async (task, orderId: number) => {
-  await task.step('ask', () => task.log.info(`asking for approval to refund order ${orderId}`));
+  // The console shows this step's result to the manager who decides.
+  await task.step('ask', async () => {
+    const [order] = await sql`SELECT article, total, email FROM orders WHERE id = ${orderId}`;
+    task.log.info(`asking for approval to refund order ${orderId}`);
+    return order;
+  });
   try {
     if (!(await task.waitFor<boolean>('approval', { timeout: 3 * 86_400 }))) return 'refused';
   } catch (error) {
     if (error instanceof TimeoutError) return 'not decided in time';
     throw error;
   }
-  await task.step('pay', async () => {
-    await sql`INSERT INTO refunds VALUES (${orderId}) ON CONFLICT DO NOTHING`;
-  });
+  await task.call('pay', payBack.s(orderId));
   return 'refunded';
 });
 

@@ -218,11 +218,13 @@ function lastProgressOf(status: JobStatus, { record }: StoredJob): JobProgress |
   }
 }
 
+type Failure = Pick<TaskMeta, 'result' | 'traceback'>;
+
 /**
  * Returns the exception stored as a task's result, or null if the result is not an exception. That happens if the
  * worker died before storing a failure, or if another program wrote the result.
  */
-function exceptionOf(task: TaskMeta | null): ReturnType<typeof readWireException> {
+function exceptionOf(task: Failure | null): ReturnType<typeof readWireException> {
   try {
     return task === null ? null : readWireException(task.result);
   } catch {
@@ -230,7 +232,7 @@ function exceptionOf(task: TaskMeta | null): ReturnType<typeof readWireException
   }
 }
 
-function errorOf(status: JobStatus, task: TaskMeta | null): JobError | null {
+export function errorOf(status: JobStatus, task: Failure | null): JobError | null {
   if (status !== 'failed' && status !== 'cancelled') return null;
   const exception = exceptionOf(task);
   if (exception === null) {

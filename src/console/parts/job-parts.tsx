@@ -1,6 +1,7 @@
 /** Parts that the list of jobs and a job's page share. */
 import type { Job } from '../documents.ts';
 import { absolute, shortId } from '../format.ts';
+import type { Route } from '../route.ts';
 import { State } from './basics.tsx';
 
 export const labelOfJob = ({ job_id, task_name }: Job): string => `${task_name ?? 'job'} ${shortId(job_id)}`;
@@ -12,15 +13,16 @@ export const JobState = ({ job }: { job: Job }) => <State of={isWaiting(job) ? '
 
 const WAITS = { call: 'Waits for a task', sleep: 'Sleeps', value: 'Waits for a value' };
 
-/** Says what a job waits for, or returns null if it does not wait. */
-export function waitText(job: Job): string | null {
+/** Says what a job waits for, or returns null if it does not wait. Of several steps, it names one that a list was filtered by. */
+export function waitText(job: Job, { waits_for: kind, waiting_step: name }: Route['params'] = {}): string | null {
   if (!isWaiting(job) || job.waiting == null) return null;
-  const [first, ...others] = job.waiting.steps;
-  const { until: due } = job.waiting;
+  const { steps, until: due } = job.waiting;
+  const first =
+    steps.find((step) => step.kind === (kind ?? step.kind) && step.name === (name ?? step.name)) ?? steps[0];
   if (first === undefined) return `Waits to run again${due === null ? '' : ` at ${absolute(due)}`}`;
   const until =
     first.until === null ? '' : `${first.kind === 'sleep' ? '' : ', at most'} until ${absolute(first.until)}`;
-  const more = others.length === 0 ? '' : `. ${others.length === 1 ? 'Another step waits' : 'Other steps wait'} too`;
+  const more = steps.length === 1 ? '' : `. ${steps.length === 2 ? 'Another step waits' : 'Other steps wait'} too`;
   return `${WAITS[first.kind]} in step "${first.name}"${until}${more}`;
 }
 

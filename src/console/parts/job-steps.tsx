@@ -1,4 +1,5 @@
 /** Shows a job's steps as a timeline: a tree of steps, each with a bar for the time in which it ran or waited. */
+import { Fragment } from 'preact';
 import { useContext, useState } from 'preact/hooks';
 import type { Job } from '../documents.ts';
 import { absolute, count, duration, shortId } from '../format.ts';
@@ -6,12 +7,15 @@ import { link } from '../route.ts';
 import { shortened, timelineOf, type StepRow } from '../step-rows.ts';
 import { Caller } from './action.tsx';
 import { Card, State, toneOf } from './basics.tsx';
+import { ChildFailure, mayHaveResult, StepResult } from './step-outcomes.tsx';
 
 /** So many rows fit on a laptop's screen below the head of the page. */
 const FIRST_ROWS = 10;
 const MAX_INDENTS = 6;
 
-export function JobSteps({ job }: { job: Job }) {
+/** @param props.childJobs - the ids of the children that are jobs */
+export function JobSteps({ job, childJobs }: { job: Job; childJobs: readonly string[] }) {
+  const { role } = useContext(Caller);
   const [showsAll, setShowsAll] = useState(false);
   const { rows, fromMs, toMs } = timelineOf(job, Date.now());
   if (rows.length === 0) return null;
@@ -19,6 +23,7 @@ export function JobSteps({ job }: { job: Job }) {
   // An error is shown at the step that threw it, and not again at each step around that one.
   const isPassedOn = (row: StepRow): boolean =>
     shown.some(({ parent, step }) => parent === row && step.error === row.step.error);
+  const lastFailedCall = shown.findLast(isFailedCall);
   const hasBars = Number.isFinite(fromMs);
   const share = (ms: number): string => `${(100 * ms) / (toMs - fromMs || 1)}%`;
   const hasDay = new Date(fromMs).toDateString() !== new Date().toDateString();
@@ -54,30 +59,48 @@ export function JobSteps({ job }: { job: Job }) {
             {shown.map((row) => {
               const { step, state, depth, startMs, seconds, isWait } = row;
               return (
-                <tr key={step.name}>
-                  <td>
-                    <div class={depth > 0 ? 'nested' : undefined} style={{ '--depth': Math.min(depth, MAX_INDENTS) }}>
-                      <strong>{step.name}</strong> <Remarks row={row} />
-                      {step.error !== null && !isPassedOn(row) && <code class="bad">{step.error}</code>}
-                    </div>
-                  </td>
-                  <td>
-                    <State of={state} />
-                  </td>
-                  <td class="number">{duration(seconds)}</td>
-                  {hasBars && (
+                <Fragment key={step.name}>
+                  <tr>
                     <td>
-                      {startMs !== null && (
-                        <div
-                          class={`bar ${toneOf(state)} ${isWait ? 'waits' : ''}`}
-                          title={`Started ${absolute(startMs)}`}
-                        >
-                          <span style={{ marginLeft: share(startMs - fromMs), width: share((seconds ?? 0) * 1000) }} />
-                        </div>
-                      )}
+                      <div class={depth > 0 ? 'nested' : undefined} style={{ '--depth': Math.min(depth, MAX_INDENTS) }}>
+                        <strong>{step.name}</strong> <Remarks row={row} childJobs={childJobs} />{' '}
+                        {role === 'admin' && mayHaveResult(job, step) && (
+                          <StepResult job={job} step={step} isEager={!showsAll} />
+                        )}
+                        {step.error !== null && !isPassedOn(row) && <code class="bad">{step.error}</code>}
+                      </div>
                     </td>
+                    <td>
+                      <State of={state} />
+                    </td>
+                    <td class="number">{duration(seconds)}</td>
+                    {hasBars && (
+                      <td>
+                        {startMs !== null && (
+                          <div
+                            class={`bar ${toneOf(state)} ${isWait ? 'waits' : ''}`}
+                            title={`Started ${absolute(startMs)}`}
+                          >
+                            <span
+                              style={{ marginLeft: share(startMs - fromMs), width: share((seconds ?? 0) * 1000) }}
+                            />
+                          </div>
+                        )}
+                      </td>
+                    )}
+                  </tr>
+                  {isFailedCall(row) && (
+                    <tr class="traceback">
+                      <td colSpan={hasBars ? 4 : 3}>
+                        <ChildFailure
+                          job={job}
+                          step={step}
+                          isEager={job.status === 'failed' && row === lastFailedCall}
+                        />
+                      </td>
+                    </tr>
                   )}
-                </tr>
+                </Fragment>
               );
             })}
           </tbody>
@@ -87,23 +110,29 @@ export function JobSteps({ job }: { job: Job }) {
   );
 }
 
-function Remarks({ row: { step, state } }: { row: StepRow }) {
+const isFailedCall = ({ step }: StepRow): boolean => step.state === 'failed' && step.task_id !== undefined;
+
+function Remarks({ row: { step, state }, childJobs }: { row: StepRow; childJobs: readonly string[] }) {
   const { kind, until, attempts, task_id: child } = step;
   const deadline = state === 'waiting' && until != null && `until ${absolute(until)}`;
   const wait = kind === 'value' ? 'wait for a value' : kind === 'sleep' && 'sleep';
   const remarks = [wait, deadline, attempts > 1 && `${count(attempts)} attempts`].filter(Boolean).join(' · ');
   return (
     <>
-      {child !== undefined && <ChildLink id={child} />} <span class="quiet">{remarks}</span>
+      {child !== undefined && <ChildLink id={child} isJob={childJobs.includes(child)} />}{' '}
+      <span class="quiet">{remarks}</span>
     </>
   );
 }
 
 /** The role `user` has no pages of tasks, but owns the child jobs of its jobs. */
-function ChildLink({ id }: { id: string }) {
-  return (
-    <a href={link(useContext(Caller).role === 'user' ? 'jobs' : 'tasks', id)}>
-      task <span class="id">{shortId(id)}</span>
-    </a>
+function ChildLink({ id, isJob }: { id: string; isJob: boolean }) {
+  const { role } = useContext(Caller);
+  const label = (
+    <>
+      {isJob ? 'job' : 'task'} <span class="id">{shortId(id)}</span>
+    </>
   );
+  if (!isJob && role === 'user') return <span class="quiet">{label}</span>;
+  return <a href={link(isJob ? 'jobs' : 'tasks', id)}>{label}</a>;
 }

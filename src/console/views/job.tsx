@@ -1,23 +1,28 @@
 /** A job's page: where the job stands, its steps, and then its details. Cards without content are left out. */
 import { path, useApi } from '../api.ts';
 import type { Api, Job } from '../documents.ts';
-import { absolute, duration, formatValue } from '../format.ts';
+import { absolute, duration, formatValue, shortId } from '../format.ts';
 import { Card, Code, DetailList, Loaded, Page, RelativeTime } from '../parts/basics.tsx';
 import { canResume, JobActions } from '../parts/job-actions.tsx';
 import { JobState, labelOfJob, Progress, waitText } from '../parts/job-parts.tsx';
 import { JobSteps } from '../parts/job-steps.tsx';
 import { Scope } from '../parts/scope.tsx';
+import { SendValue } from '../parts/send-value.tsx';
 import { isEmpty } from '../parts/task-link.tsx';
 import { link, type Route } from '../route.ts';
 
 const LIVE_MS = 1000;
 const ARGUMENTS_EVERY_MS = 60_000;
+const LINKS_EVERY_MS = 10_000;
 const MAX_LOG_LINES = 200;
 
 export function JobView({ id }: Route) {
   const resource = useApi<Job>(path`jobs/${id}`, LIVE_MS);
   const job = resource.data;
   const given = useApi<Api<'ArgumentsDocument'>>(path`jobs/${id}/arguments`, ARGUMENTS_EVERY_MS, job?.status).data;
+  // A child's id is recorded before the child is stored, so the links can also change when its parent begins to wait.
+  const children = `${job?.steps.findLast(({ task_id }) => task_id !== undefined)?.task_id} ${job?.status} ${job?.worker}`;
+  const links = useApi<Api<'JobLinksDocument'>>(path`jobs/${id}/links`, LINKS_EVERY_MS, children).data;
   const checkpoint = useApi<Api<'CheckpointDocument'>>(path`jobs/${id}/checkpoint`, 3 * LIVE_MS, job?.status);
   const log = useApi<Api<'LogDocument'>>(`${path`jobs/${id}/logs`}?tail=${MAX_LOG_LINES + 1}`, 2 * LIVE_MS);
   if (job === undefined)
@@ -39,7 +44,12 @@ export function JobView({ id }: Route) {
           <JobState job={job} /> {durationOf(job)} <Scope of={job.scope} />
         </>
       }
-      actions={<JobActions jobs={[job]} on={labelOfJob(job)} hasSavedNothing={hasSavedNothing} />}
+      actions={
+        <>
+          <SendValue job={job} />
+          <JobActions jobs={[job]} on={labelOfJob(job)} hasSavedNothing={hasSavedNothing} />
+        </>
+      }
     >
       {job.error && (
         <p class="explanation">
@@ -47,11 +57,12 @@ export function JobView({ id }: Route) {
         </p>
       )}
       <Explanation job={job} hasSavedNothing={hasSavedNothing && checkpoint.data !== undefined} />
-      <JobSteps key={id} job={job} />
+      <JobSteps key={id} job={job} childJobs={links?.child_job_ids ?? []} />
       <Card title="Details">
         <DetailList
           items={{
             Id: <code>{id}</code>,
+            Parent: links?.parent && <ParentLink {...links.parent} />,
             Arguments: argumentText(given?.args),
             Keywords: argumentText(given?.kwargs),
             Progress: job.progress && <Progress job={job} />,
@@ -111,6 +122,14 @@ function durationOf({ status, started_at, completed_at }: Job): string | null {
   const since = (endMs: number): string => duration(Math.max(0, endMs - Date.parse(started_at)) / 1000);
   if (completed_at !== null) return `after ${since(Date.parse(completed_at))}`;
   return status === 'running' ? `started ${since(Date.now())} ago` : null;
+}
+
+function ParentLink({ id, is_job: isJob }: NonNullable<Api<'JobLinksDocument'>['parent']>) {
+  return (
+    <a href={link(isJob ? 'jobs' : 'tasks', id)}>
+      {isJob ? 'job' : 'task'} <span class="id">{shortId(id)}</span>
+    </a>
+  );
 }
 
 const jobLink = (id: string | null) => (id === null ? null : <a href={link('jobs', id)}>{id}</a>);

@@ -11,16 +11,33 @@ import { link, type Route } from '../route.ts';
 
 const STATUSES = ['pending', 'scheduled', 'running', 'paused', 'resumed', 'completed', 'failed', 'cancelled'];
 const STATUS_OPTIONS = optionsOf(STATUSES);
+const WAIT_OPTIONS = [
+  ['', 'any'],
+  ['value', 'a value'],
+  ['call', 'a task'],
+  ['sleep', 'a time'],
+] as const;
 const LIVE_MS = 2000;
 
-export function Jobs({ params: { status, task_name, cursor } }: Route) {
-  const page = useApi<Api<'JobListDocument'>>(`jobs${query({ status, task_name, cursor, limit: '50' })}`, LIVE_MS);
+export function Jobs({ params }: Route) {
+  const { status, task_name, waits_for, waiting_step, cursor } = params;
+  const filters = { status, task_name, waits_for, waiting_step };
+  const page = useApi<Api<'JobListDocument'>>(`jobs${query({ ...filters, cursor, limit: '50' })}`, LIVE_MS);
   const names = useApi<Api<'TasksDocument'>>('tasks', 60_000).data?.tasks;
+  const steps = new Set(page.data?.jobs.flatMap(({ waiting }) => waiting?.steps.map(({ name }) => name) ?? []));
   return (
     <Page title="Jobs">
       <div class="filters" role="search">
         <SelectFilter name="status" label="Status" value={status} options={STATUS_OPTIONS} />
         <TextFilter name="task_name" label="Task" value={task_name} hint="the full name" suggestions={names} />
+        <SelectFilter name="waits_for" label="Waits for" value={waits_for} options={WAIT_OPTIONS} />
+        <TextFilter
+          name="waiting_step"
+          label="Waiting step"
+          value={waiting_step}
+          hint="the full name"
+          suggestions={[...steps]}
+        />
       </div>
       <div class="card">
         <Loaded from={page}>
@@ -31,10 +48,14 @@ export function Jobs({ params: { status, task_name, cursor } }: Route) {
                 rows={jobs}
                 keyOf={({ job_id }) => job_id}
                 empty={
-                  <>
-                    No jobs found. Give a task the option <SettingLink name="job">job: true</SettingLink>, or create a
-                    job with <a href="docs">the API</a>.
-                  </>
+                  query(filters) !== '' ? (
+                    'No jobs match these filters.'
+                  ) : (
+                    <>
+                      No jobs found. Give a task the option <SettingLink name="job">job: true</SettingLink>, or create a
+                      job with <a href="docs">the API</a>.
+                    </>
+                  )
                 }
                 selection={{
                   labelOf: labelOfJob,
@@ -52,7 +73,11 @@ export function Jobs({ params: { status, task_name, cursor } }: Route) {
                       </a>
                     ),
                   },
-                  { title: 'Progress', kind: 'wide', cell: (job) => <Progress job={job} note={waitText(job)} /> },
+                  {
+                    title: 'Progress',
+                    kind: 'wide',
+                    cell: (job) => <Progress job={job} note={waitText(job, params)} />,
+                  },
                   { title: 'Owner', cell: ({ user_id }) => user_id ?? '–' },
                   {
                     title: 'Created',

@@ -31,6 +31,8 @@ const waitingSteps = z.array(
   }),
 );
 
+const jobError = z.object({ type: z.string(), message: z.string(), traceback: nullableString }).nullable();
+
 export const JobDocument = z
   .object({
     job_id: z.string(),
@@ -73,7 +75,7 @@ export const JobDocument = z
     result_omitted: z
       .boolean()
       .describe('In lists: the result or error is larger than 64 KiB and left out. GET /jobs/{id} has it'),
-    error: z.object({ type: z.string(), message: z.string(), traceback: nullableString }).nullable(),
+    error: jobError,
     metadata: anyObject,
     scope: scope.describe('In GET /jobs/{id}: its values for celeriac_scope_headers, if it has any'),
     original_job_id: nullableString,
@@ -126,6 +128,35 @@ export const ArgumentsDocument = z
     kwargs: nullableString,
   })
   .meta({ id: 'JobArguments' });
+
+export const JobLinksDocument = z
+  .object({
+    job_id: z.string(),
+    parent: z
+      .object({ id: z.string(), is_job: z.boolean() })
+      .nullable()
+      .describe('The task that has sent this job. The role user gets only a job of its own'),
+    child_job_ids: z.array(z.string()).describe("Those of the steps' task_ids that are jobs which the caller may see"),
+  })
+  .meta({ id: 'JobLinks' });
+
+export const StepErrorDocument = z
+  .object({
+    job_id: z.string(),
+    name: z.string(),
+    error: jobError.describe('Null unless the step has failed with another task, whose failure is still stored'),
+  })
+  .meta({ id: 'StepError' });
+
+export const StepResultDocument = z
+  .object({
+    job_id: z.string(),
+    name: z.string(),
+    result: nullableString.describe(
+      'JSON, masked and cut after 2,000 characters. Null if none is stored, and with celeriac_hide_arguments',
+    ),
+  })
+  .meta({ id: 'StepResult' });
 
 export const LogDocument = z
   .object({

@@ -27,6 +27,9 @@ const RULES: Readonly<Record<string, Rule>> = {
   getJobLogs: 'owner',
   getJobArguments: 'owner',
   getJobCheckpoint: 'owner',
+  getJobLinks: 'owner',
+  getStepError: 'owner',
+  getStepResult: 'admin',
   streamJob: 'owner',
   pauseJob: 'owner',
   resumeJob: 'owner',
@@ -157,7 +160,8 @@ async function statusOf({ id, method, path }: Operation, { headers }: Caller, ow
   const job = path.includes('{id}')
     ? await api.manager.createJob('x', { countdown: 3600, ...(owner === null ? {} : { userId: owner }) })
     : '';
-  const query = id === 'listJobs' && owner !== null ? `?user_id=${owner}` : '';
+  const stepQuery = id.startsWith('getStep') ? '?name=approval' : '';
+  const query = id === 'listJobs' && owner !== null ? `?user_id=${owner}` : stepQuery;
   const input = { createJob: { task_name: 'x', user_id: owner ?? 'nobody' }, sendToJob: { name: 'approval' } }[id];
   const body = input === undefined ? {} : { body: JSON.stringify(input) };
   const asked = new AbortController();

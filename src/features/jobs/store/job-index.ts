@@ -34,9 +34,11 @@ export class JobIndex {
     if (entries.length > 0) await INDEX.run(this.#redis, this.#keys, entries);
   }
 
-  /** Returns the ids that are missing from the set of all jobs. */
-  async unlisted(ids: readonly string[]): Promise<string[]> {
-    const scores = (await this.#redis.command('ZMSCORE', this.#keys.index('all'), ...ids)) as (string | null)[];
+  /** Returns the ids that are missing from the set of all jobs, or from that of one user's jobs. */
+  async unlisted(ids: readonly string[], userId?: string): Promise<string[]> {
+    if (ids.length === 0) return [];
+    const set = userId === undefined ? this.#keys.index('all') : this.#keys.index('user', userId);
+    const scores = (await this.#redis.command('ZMSCORE', set, ...ids)) as (string | null)[];
     return ids.filter((_, i) => scores[i] === null);
   }
 

@@ -2,6 +2,7 @@
 import { DEAD_LETTER_OPERATIONS } from './dead-letters.ts';
 import { HISTORY_OPERATIONS } from './history.ts';
 import { INCIDENT_OPERATIONS } from './incidents.ts';
+import { JOB_STEP_OPERATIONS } from './job-steps.ts';
 import { JOB_OPERATIONS } from './jobs.ts';
 import { LIMIT_OPERATIONS } from './limits.ts';
 import { MONITORING_OPERATIONS } from './monitoring.ts';
@@ -16,6 +17,7 @@ import { WORKER_OPERATIONS } from './workers.ts';
 
 export const OPERATIONS: readonly Operation[] = [
   ...JOB_OPERATIONS,
+  ...JOB_STEP_OPERATIONS,
   ...SYSTEM_OPERATIONS,
   ...HISTORY_OPERATIONS,
   ...STATISTICS_OPERATIONS,

@@ -149,3 +149,94 @@ describe('a completed job', () => {
     expect((await manager.getJob('same')).steps).toEqual([]);
   });
 });
+
+describe("a step's result", () => {
+  const resultOf = (name: string, caller = keyOf('root'), from = api) =>
+    from.ask(caller, 'GET', `/jobs/read/step-result?name=${encodeURIComponent(name)}`);
+
+  beforeEach(async () => {
+    app.task('read', JOB, async (task) => {
+      await task.step('load é/?', () => ({ row: 'private é', password: 'hunter2', big: 2n ** 60n }));
+      await task.step('get token', () => 'hunter2');
+      await task.step('large', () => 'x'.repeat(1_000_000));
+      await task.step('nothing', () => undefined);
+      await task.waitFor('first');
+      await task.waitFor('second');
+    });
+    await work();
+    await manager.createJob('read', { jobId: 'read', userId: 'alice' });
+    await manager.sendToJob('read', 'first', false);
+    await waitsIn('read', 'second');
+  });
+
+  test('is masked and shortened for an admin, while the journal has it', async () => {
+    const names = ['load é/?', 'get token', 'large', 'nothing', 'first', 'second', 'unknown'];
+    expect(await Promise.all(names.map(async (name) => (await resultOf(name)).body['result']))).toEqual([
+      `{"row":"private é","password":'********',"big":"1152921504606846976"}`,
+      '********',
+      `"${'x'.repeat(1996)}...`,
+      null,
+      'false',
+      null,
+      null,
+    ]);
+    expect((await api.ask(keyOf('root'), 'GET', '/jobs/missing/step-result?name=a')).status).toBe(404);
+    await manager.sendToJob('read', 'second');
+    await ended('read');
+    expect((await resultOf('first')).body['result']).toBeNull();
+  });
+
+  test('reaches no other role and no other route, and no admin with celeriac_hide_arguments', async () => {
+    for (const user of ['alice', 'vera'] as const) expect((await resultOf('first', keyOf(user))).status).toBe(403);
+    for (const path of ['', '/read', '/read/checkpoint', '/read/links', '/read/step-error?name=load%20%C3%A9%2F%3F']) {
+      const { status, text } = await api.ask(keyOf('root'), 'GET', `/jobs${path}`);
+      expect([path, status, text.includes('private')]).toEqual([path, 200, false]);
+    }
+    const hiding = await startJobApi(url, { celeriacHideArguments: true });
+    expect((await resultOf('first', keyOf('root'), hiding)).body).toMatchObject({ result: null });
+  });
+});
+
+describe('the children of a job', () => {
+  const get = async (user: 'vera' | 'alice', path: string) => (await api.ask(keyOf(user), 'GET', `/jobs/${path}`)).body;
+
+  beforeEach(async () => {
+    const fails = app.task('fails', () => Promise.reject(new RangeError('cannot reach https://ann:hunter2@host')));
+    const child = app.task('child', { job: true }, () => 1);
+    app.task('parent', JOB, async (task) => {
+      await task.call('plain', fails.s()).catch(() => undefined);
+      await task.call('own', child.s());
+      await task.waitFor('end');
+    });
+    await work();
+    await manager.createJob('parent', { jobId: 'parent', userId: 'alice' });
+    await waitsIn('parent', 'end');
+  });
+
+  test('are linked in both directions, but not to the job of another user', async () => {
+    const childId = (await manager.getJob('parent')).steps?.[1]?.taskId;
+    expect(await get('alice', 'parent/links')).toEqual({ job_id: 'parent', parent: null, child_job_ids: [childId] });
+    expect(await get('alice', `${childId}/links`)).toMatchObject({ parent: { id: 'parent', is_job: true } });
+
+    await app.broker.command('ZREM', keys.index('user', 'alice'), 'parent', childId as string);
+    expect(await get('alice', 'parent/links')).toMatchObject({ child_job_ids: [] });
+    expect(await get('alice', `${childId}/links`)).toMatchObject({ parent: null });
+    expect(await get('vera', 'parent/links')).toMatchObject({ child_job_ids: [childId] });
+  });
+
+  test("show their failure from the job's journal or from their own result, masked for a viewer", async () => {
+    const { backend } = await manager.parts();
+    const key = backend.metas.key((await manager.getJob('parent')).steps?.[0]?.taskId as string);
+    const failure = { error: { type: 'RangeError', traceback: expect.stringContaining('waiting-jobs.long.test.ts') } };
+    await app.broker.command('RENAME', key, 'expired');
+    expect(await get('alice', 'parent/step-error?name=plain')).toMatchObject(failure);
+    expect(JSON.stringify(await get('vera', 'parent/step-error?name=plain'))).toMatch(/^(?!.*hunter2).*RangeError/u);
+    expect(await get('alice', 'parent/step-error?name=own')).toMatchObject({ error: null });
+
+    await manager.sendToJob('parent', 'end');
+    await ended('parent');
+    expect(await get('alice', 'parent/step-error?name=plain')).toMatchObject({ error: null });
+    await app.broker.command('RENAME', 'expired', key);
+    expect(await get('alice', 'parent/step-error?name=plain')).toMatchObject(failure);
+  });
+});
