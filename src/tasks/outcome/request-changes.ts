@@ -58,7 +58,12 @@ export function watchRequest(run: Run, isShared: boolean): void {
 /** Returns a function that tells whether a link that is null has been assigned since this call, even with null. */
 function watchAbsentLink(request: TaskRequest, name: Field): () => boolean {
   let link: unknown;
-  Object.defineProperty(request, name, { get: () => link ?? null, set: (value: unknown) => void (link = value) });
+  Object.defineProperty(request, name, {
+    get: () => link ?? null,
+    set: (value: unknown) => {
+      link = value;
+    },
+  });
   // `request.chain?.filter(...)` assigns undefined, which says nothing about the chain of another call.
   return () => link !== undefined;
 }

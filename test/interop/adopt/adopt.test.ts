@@ -159,8 +159,8 @@ def log(): ...
     ]);
     const notes = [
       '- `ignore_result, if the task retries`: newer.log',
-      '- `result_failure_expires`',
       '- `result_compression`: needs Celery 5.7',
+      '- `result_failure_expires`',
     ];
     expect(stdout.slice(stdout.indexOf('## Notes')).match(/^- .*/gmu) ?? []).toEqual(isCopied ? [] : notes);
   },
