@@ -172,6 +172,14 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
   }
 
   /**
+   * Returns the task's `version` under which this job has started, or 1 if the task had none. It is the same in each run,
+   * also after a deploy or a resume.
+   */
+  startVersion(): Promise<number> {
+    return this.#run.startVersion();
+  }
+
+  /**
    * Calls `each` for every item of a source that need not fit into memory, and saves the cursor up to which all items
    * are finished. A later run reads on from there. The run can be paused or aborted between items.
    */

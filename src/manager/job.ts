@@ -64,6 +64,11 @@ export interface Job {
   readonly progress: JobProgress | null;
   /** The last 1,000 steps that the job has started, or 100 once it is completed. Empty in job lists, and for a cancelled job. */
   readonly steps?: readonly JobStep[];
+  /**
+   * The task's `version` under which the job has started. Null in job lists, before the job has stored a step, and once it
+   * is completed or cancelled.
+   */
+  readonly startVersion?: number | null;
   /** The waits of a running job while it is suspended, snoozed or about to be retried. Otherwise null. */
   readonly waiting?: JobWaiting | null;
   /** The task's return value, or null if the task has not succeeded. */
@@ -147,6 +152,7 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
     eta: record?.etaMs == null ? null : isoformat(record.etaMs),
     progress: progressOf(taskMeta) ?? lastProgressOf(status, stored),
     steps: [],
+    startVersion: null,
     waiting:
       status === 'running' && record?.waiting != null
         ? { steps: record.waiting.steps, until: record.waiting.until }

@@ -10,7 +10,7 @@ import { Chunker } from '../util/async/chunker.ts';
 import { jobOf, type Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
 import type { Members } from '../features/jobs/store/members.ts';
-import { readSteps, shownStep } from '../features/jobs/store/journal-fields.ts';
+import { readStartVersion, readSteps, shownStep } from '../features/jobs/store/journal-fields.ts';
 import { readKeptSteps } from '../features/jobs/store/kept-steps.ts';
 
 export interface JobReaderPorts {
@@ -76,8 +76,9 @@ export class JobReader {
     if (job === null || job.status === 'cancelled') return job;
     if (job.status === 'completed')
       return job.resumedAs === null ? { ...job, steps: await readKeptSteps(this.#ports.store, id) } : job;
-    const steps = (await readSteps(this.#ports.store, id)) ?? [];
-    return { ...job, steps: steps.map((step) => shownStep(step, job.worker !== null)) };
+    const { store } = this.#ports;
+    const [steps, startVersion] = await Promise.all([readSteps(store, id), readStartVersion(store, id)]);
+    return { ...job, startVersion, steps: (steps ?? []).map((step) => shownStep(step, job.worker !== null)) };
   }
 
   /** Reads the jobs in consecutive chunks. Large results are omitted, as in job lists. */

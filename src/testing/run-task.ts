@@ -28,7 +28,8 @@ import { Journal } from '../features/jobs/run/journal/journal.ts';
 import { decodeResult, encodeResult } from '../features/jobs/run/outcomes/step-result.ts';
 import { storeError } from '../features/jobs/run/outcomes/stored-error.ts';
 import { STANDARD_KEYS } from '../features/jobs/store/keys.ts';
-import { Progress } from '../features/jobs/store/call-progress.ts';
+import { VersionedProgress } from '../features/jobs/run/journal/versioned-progress.ts';
+import { count, describe } from '../tasks/options/row.ts';
 import { omitDefaults } from '../tasks/arguments/defaults.ts';
 import { receivedArguments } from './received-arguments.ts';
 import { asWritten } from './record-calls.ts';
@@ -49,6 +50,8 @@ export interface RunTaskOptions<Args extends readonly unknown[] = readonly unkno
    * the step's starts, in order. Sleeps are skipped, and any other wait ends the run with a snooze.
    */
   readonly steps?: Readonly<Record<string, unknown>>;
+  /** What `task.startVersion()` returns, as if the job had started before a deploy. @defaultValue the task's `version` */
+  readonly startVersion?: number;
   /** Controls `task.signal`. Abort it with an error to test how the task handles being stopped. */
   readonly controller?: AbortController;
   /** The serializer that must be able to encode the task's result. @defaultValue json */
@@ -141,13 +144,15 @@ export async function runTask<Args extends readonly unknown[], Result>(
     kwargs,
   });
   const context = new TaskContext(definition, request, recorded.runtime, controller);
-  const checkpoint = new Checkpoint(id, definition.name, () => recorded.values);
+  const { startVersion = definition.options.version } = options;
+  if (startVersion !== undefined && !count.fits(startVersion))
+    throw new TypeError(`runTask: startVersion must be ${count.expected}, not ${describe(startVersion)}`);
+  const values = (): MemoryKeyValue => recorded.values;
+  const progress = new VersionedProgress({ id, keys: STANDARD_KEYS, values, call: () => ANY_CALL }, startVersion);
+  const checkpoint = new Checkpoint(id, definition.name, values, { progress });
   if (options.checkpoint !== undefined) await checkpoint.save(options.checkpoint);
-  const journal = new Journal({
-    taskName: definition.name,
-    progress: new Progress({ id, keys: STANDARD_KEYS, values: () => recorded.values, call: () => ANY_CALL }),
-    guard: (write) => write(),
-  });
+  const journal = new Journal({ taskName: definition.name, progress, guard: (write) => write() });
+  if (options.startVersion !== undefined) await journal.create();
   for (const [name, value] of Object.entries(options.steps ?? {})) await supplyStep(journal, context, name, value);
   const outcome = storableOrFailed(await run(definition, context, args, kwargs), context);
   const error = outcome.kind === 'success' ? undefined : lastThrown(context);
@@ -194,7 +199,7 @@ async function supplyStep(journal: Journal, task: TaskContext, name: string, giv
   if (results.length > 0) await journal.saveStep(step, encodeResult(name, results[0]));
 }
 
-const OPTIONS = ['args', 'kwargs', 'request', 'checkpoint', 'steps', 'controller', 'serializer'];
+const OPTIONS = ['args', 'kwargs', 'request', 'checkpoint', 'steps', 'startVersion', 'controller', 'serializer'];
 
 /** Does not throw, because a test may pass a row of its table, with the expected result, as the options. */
 function warnOfUnknown({ logger }: CoreApp, options: RunTaskOptions): void {

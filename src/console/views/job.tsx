@@ -67,6 +67,7 @@ export function JobView({ id }: Route) {
             Keywords: argumentText(given?.kwargs),
             Progress: job.progress && <Progress job={job} />,
             Owner: job.user_id,
+            'Start version': job.start_version,
             Worker: job.worker,
             Created: job.created_at && <RelativeTime time={job.created_at} />,
             Resumes: jobLink(job.resumed_from),

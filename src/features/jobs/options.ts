@@ -1,4 +1,4 @@
 /** The task options of jobs. Their public types are in src/tasks/options. */
-import { flag, type OptionRows } from '../../tasks/options/row.ts';
+import { count, flag, type OptionRows } from '../../tasks/options/row.ts';
 
-export const JOB_OPTIONS: OptionRows = { job: flag, pauseOnProgress: flag };
+export const JOB_OPTIONS: OptionRows = { job: flag, pauseOnProgress: flag, version: count };

@@ -64,6 +64,12 @@ export const JobDocument = z
       .describe(
         'The last 1,000 started steps, or 100 once the job is completed. Empty in lists, and for a cancelled job',
       ),
+    start_version: z
+      .int()
+      .nullable()
+      .describe(
+        "The task's version under which the job has started. Null in lists, and unless the job has stored progress",
+      ),
     waiting: z
       .object({
         steps: waitingSteps.describe('The first 100 steps that wait. Empty after a retry or a snooze'),

@@ -121,6 +121,7 @@ export function toJson(job: Job): z.output<typeof JobDocument> {
       ...withTaskId(step),
       ...(startedAt === undefined ? {} : { started_at: startedAt }),
     })),
+    start_version: job.startVersion ?? null,
     waiting: job.waiting == null ? null : { steps: job.waiting.steps.map(withTaskId), until: job.waiting.until },
     result_omitted: job.isResultOmitted === true,
     error: job.error,

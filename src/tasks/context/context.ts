@@ -92,6 +92,7 @@ export interface TaskIdentity {
     readonly trail?: boolean;
     readonly job?: boolean;
     readonly pauseOnProgress?: boolean;
+    readonly version?: number;
   };
 }
 

@@ -183,6 +183,12 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
    */
   readonly pauseOnProgress?: boolean;
   /**
+   * The version of the handler's steps. Raise it when a deploy changes them, and keep the old path for jobs whose
+   * `task.startVersion()` is lower.
+   * @defaultValue 1
+   */
+  readonly version?: number;
+  /**
    * Cache results under a key built from the arguments: `{ key: 'name:{argument}', ttl: seconds }`. A later run with
    * the same key and scope returns the cached result.
    * @defaultValue none

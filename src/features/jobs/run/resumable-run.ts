@@ -17,6 +17,7 @@ import type { LoopPorts, LoopStore } from './lists/item-loop.ts';
 import { JobRun } from './job-run.ts';
 import { Journal } from './journal/journal.ts';
 import type { JournalPorts } from './journal/journal-writer.ts';
+import { VersionedProgress } from './journal/versioned-progress.ts';
 import { reportLateHandler } from './waits/late-handler.ts';
 import { Steps } from './steps/steps.ts';
 import { isLaterAttempt } from '../../../protocol/origin.ts';
@@ -29,7 +30,7 @@ export class ResumableRun implements RunHooks {
   readonly #task: TaskContext;
   readonly #keys: JobKeys;
   readonly #storeProgress: LoopPorts['progress'];
-  readonly #progress: Progress;
+  readonly #progress: VersionedProgress;
   readonly #journal: Journal;
   readonly #firstList: LoopStore;
   #call: Promise<string> | undefined;
@@ -42,11 +43,12 @@ export class ResumableRun implements RunHooks {
   constructor(task: TaskContext, storeProgress: LoopPorts['progress']) {
     const keys = partsOf(task).runtime.jobKeys ?? STANDARD_KEYS;
     const { request, name } = task;
+    const { options } = partsOf(task).task;
     const values = (): KeyValue | Promise<KeyValue> => task.values();
     const guard = <T>(write: () => Promise<T>): Promise<T | undefined> =>
       this.#isReplaced ? Promise.resolve(undefined) : guardWrite(task, write);
     const call = (): Promise<string> => this.#callHash;
-    const progress = new Progress({ id: request.id, keys, values, call, isRun: true });
+    const progress = new VersionedProgress({ id: request.id, keys, values, call, isRun: true }, options.version);
     // A direct call has no next run, and no worker that would delete its steps.
     const memory = request.calledDirectly ? new MemoryKeyValue() : undefined;
     const steps = memory === undefined ? progress : new Progress({ id: request.id, keys, values: () => memory, call });
@@ -98,6 +100,16 @@ export class ResumableRun implements RunHooks {
       const { job, signal } = task;
       return run({ ...place, signal, task, progress: this.#storeProgress, isPauseAsked: () => job.isPauseAsked() });
     });
+  }
+
+  async startVersion(): Promise<number> {
+    const { version = 1 } = partsOf(this.#task).task.options;
+    if (this.#task.request.calledDirectly) return version;
+    await this.#journal.load();
+    const stored = await this.#progress.storedVersion();
+    // The handler may act on the answer before its first step, so the next run must get the same.
+    if (stored === undefined) await this.#journal.create();
+    return stored ?? version;
   }
 
   afterReturn(): Promise<void> {

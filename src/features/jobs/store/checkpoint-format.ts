@@ -13,6 +13,11 @@ export function writeCheckpoint(taskName: string, data: unknown): string {
   return dumps({ task_name: taskName, timestamp: Date.now() / 1000, data: data ?? null });
 }
 
+/** Returns true for the placeholder that a job without data has, because Python's job managers require a checkpoint. */
+export function isEmptyCheckpoint(text: string): boolean {
+  return text.endsWith('"data": null}');
+}
+
 /**
  * Returns the data of a stored checkpoint in any supported format, or null if its `expires_at` has passed.
  *

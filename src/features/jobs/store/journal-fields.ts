@@ -13,6 +13,7 @@
  *   celeriac:arrival:<name>      when that value came, in Unix milliseconds, if a step was waiting for it
  *   celeriac:values              the number of those values
  *   celeriac:idle                the milliseconds for which a run must be idle before it is suspended, if not the default
+ *   celeriac:version             the task's `version` under which the job has started, if the task has that option
  *   celeriac:loop:<path>         the progress of a list or cursor
  *   celeriac:loop:<path>\n<id>   the collected result of an item
  *
@@ -33,6 +34,7 @@ export const VALUE_PREFIX = 'celeriac:value:';
 export const ARRIVAL_PREFIX = 'celeriac:arrival:';
 export const VALUE_COUNT = 'celeriac:values';
 export const IDLE_FIELD = 'celeriac:idle';
+export const VERSION_FIELD = 'celeriac:version';
 export const LOOP_PREFIX = 'celeriac:loop:';
 
 export const MAX_SHOWN_STEPS = 1000;
@@ -144,6 +146,11 @@ export interface FormerCall extends Pick<ChildCall, 'id' | 'hash' | 'isJoined'> 
   readonly keptUntilMs: number | null;
 }
 
+interface JournalStore {
+  readonly redis: RedisPort;
+  readonly keys: JobKeys;
+}
+
 /** Returns true if the step waits for another task. */
 export function waitsForTask(step: JobStep): step is JobStep & { readonly taskId: string } {
   return step.state === 'running' && step.taskId !== undefined;
@@ -165,20 +172,29 @@ export function parseStep(text: string | null): StepRecord | null {
   }
 }
 
+/** Returns the version under which a job has started, or null if it has neither a stored version nor a journal. */
+export async function readStartVersion(store: JournalStore, id: string): Promise<number | null> {
+  const [version = null, count = null] = await readFields(store, id, [VERSION_FIELD, STEP_COUNT]);
+  return Number(version) || (count === null ? null : 1);
+}
+
 /** Returns the latest steps of a job in the order of their first start, or null if it has no journal. */
-export async function readSteps(
-  { redis, keys }: { readonly redis: RedisPort; readonly keys: JobKeys },
-  id: string,
-): Promise<StepRecord[] | null> {
-  const stored = await redis.command('HGET', keys.results(id), STEP_COUNT).catch((error: unknown) => {
-    if (error instanceof RedisReplyError && error.reply === 'WRONGTYPE') return null;
-    throw error;
-  });
+export async function readSteps(store: JournalStore, id: string): Promise<StepRecord[] | null> {
+  const [stored = null] = await readFields(store, id, [STEP_COUNT]);
   if (stored === null) return null;
   const count = Number(stored);
   const length = Math.min(count, MAX_SHOWN_STEPS);
   const fields = Array.from({ length }, (_, i) => `${STEP_PREFIX}${count - length + i}`);
   if (fields.length === 0) return [];
-  const texts = (await redis.command('HMGET', keys.results(id), ...fields)) as (string | null)[];
-  return texts.flatMap((text) => parseStep(text) ?? []);
+  return (await readFields(store, id, fields)).flatMap((text) => parseStep(text) ?? []);
+}
+
+/** A key that another program has overwritten has no fields. */
+async function readFields({ redis, keys }: JournalStore, id: string, fields: string[]): Promise<(string | null)[]> {
+  try {
+    return (await redis.command('HMGET', keys.results(id), ...fields)) as (string | null)[];
+  } catch (error) {
+    if (error instanceof RedisReplyError && error.reply === 'WRONGTYPE') return [];
+    throw error;
+  }
 }

@@ -76,6 +76,11 @@ export class Journal {
     return (this.#loading ??= this.#read());
   }
 
+  /** Stores the journal although it may have no steps. */
+  async create(): Promise<void> {
+    await this.#write([]);
+  }
+
   /** Returns a value that has been sent by now, or undefined. */
   async readValue(name: string): Promise<string | undefined> {
     const field = VALUE_PREFIX + name;

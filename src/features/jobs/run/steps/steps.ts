@@ -17,6 +17,7 @@ import { duplicateError, interrupting, rethrow } from './refusals.ts';
 import { StepRunner, type StepRunnerPorts } from './step-runner.ts';
 import type { Work } from './step-work.ts';
 import { warnIfUncommitted } from './uncommitted.ts';
+import { warnOfUnreplayed } from './unreplayed.ts';
 
 export interface StepPorts extends StepRunnerPorts {
   /** Stores the first list outside a step, in the form that Python and earlier releases read. */
@@ -39,6 +40,7 @@ export class Steps {
   readonly #starts = new Map<string, Start>();
   /** The waits that have failed before the handler awaited them. */
   readonly #unseenFailures = new Map<Activity, unknown>();
+  readonly #beganAtMs = Date.now();
   #hasThrown = false;
   #hasWarned = false;
 
@@ -137,6 +139,7 @@ export class Steps {
     const interruption = this.#interruptionOfRun();
     if (interruption !== undefined) throw interruption as unknown;
     this.#waits.close();
+    warnOfUnreplayed(task, journal, this.#starts, this.#beganAtMs);
     const caught = this.#root.interruption;
     if (caught !== undefined && this.#isUsed)
       this.#warn(`the handler caught "${describeReason(caught)}", and succeeds with unfinished steps or items`);
@@ -158,6 +161,7 @@ export class Steps {
       this.#warn(
         `"${describeReason(thrown)}" is ignored, because the run was interrupted: ${(error as Error).message}`,
       );
+    if (isSuspension(error)) warnOfUnreplayed(this.#ports.task, this.#ports.journal, this.#starts, this.#beganAtMs);
     this.#hasThrown = true;
     this.#waits.stopSuspending();
     await this.#root.activity.drain(isSuspension(error) ? 'suspended' : 'thrown', { awaitsLoops });
