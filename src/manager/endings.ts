@@ -14,6 +14,7 @@ import {
   type IdleJobOutcome,
   type IdleJobPorts,
 } from '../features/jobs/store/ending.ts';
+import { markIdleCancel } from '../features/jobs/store/idle-cancels.ts';
 import type { JobStatus } from '../features/jobs/store/status.ts';
 import { nowIso, type JobStore } from '../features/jobs/store/store.ts';
 import { PythonError, toWireException } from '../protocol/exceptions.ts';
@@ -35,7 +36,12 @@ export class JobFinalizer {
   }
 
   async cancelStopped(id: string): Promise<void> {
+    const { app, store } = this.#ports;
+    await markIdleCancel(store, id);
     await this.#finalize(id, CANCELLED);
+    await app.control.revoke(id).catch((error: unknown) => {
+      app.logger.warn(`Job ${id} is cancelled, but no worker could be asked to send taskRevoked`, { error });
+    });
   }
 
   /**

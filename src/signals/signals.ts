@@ -154,12 +154,17 @@ export interface RetryPayload extends SignalPayload {
   readonly reason: Retry;
 }
 
-/** The payload of `taskRevoked`: a task that was revoked or terminated, or has expired. */
+/** The payload of `taskRevoked`: a task that was revoked, cancelled or dropped as a duplicate, or has expired. */
 export interface RevokedPayload extends SignalPayload {
   /** The task's name. */
   readonly sender: string;
-  /** The headers of the revoked task's message. */
-  readonly request: TaskHeaders;
+  /** The headers and the arguments of the revoked task's message. */
+  readonly request: TaskHeaders & {
+    readonly args: readonly unknown[];
+    readonly kwargs: Readonly<Record<string, unknown>>;
+  };
+  /** Why the task has ended. A cancel gives `revoked`, or `terminated` if it stops a run. `duplicate` comes from `unique`. */
+  readonly reason: 'revoked' | 'terminated' | 'expired' | 'duplicate';
   /** True if the task was terminated while it was running. */
   readonly terminated: boolean;
   /** The number of the process signal that terminated the task, if any. */
@@ -273,7 +278,7 @@ export const signals = Object.freeze({
   taskFailure: new Signal<FailurePayload>('taskFailure'),
   /** Sent when a task is going to be retried. Celery: task_retry. */
   taskRetry: new Signal<RetryPayload>('taskRetry'),
-  /** Sent when a task is revoked, expires or is terminated. Celery: task_revoked. */
+  /** Sent when a task is revoked, cancelled or dropped as a duplicate, or expires. Celery: task_revoked. */
   taskRevoked: new Signal<RevokedPayload>('taskRevoked'),
   /** Sent when a worker rejects an invalid message. Celery: task_rejected. */
   taskRejected: new Signal<RejectedPayload>('taskRejected'),

@@ -49,7 +49,7 @@ export function emitReceived(request: TaskHeaders, logger: Logger): void {
 }
 
 export function emitRevoked(
-  request: TaskHeaders,
+  { headers, args, kwargs }: Pick<Request, 'headers' | 'args' | 'kwargs'>,
   reason: RevokeReason,
   signum: number | null,
   logger: Logger,
@@ -57,7 +57,8 @@ export function emitRevoked(
   if (!signals.taskRevoked.isListened) return undefined;
   const terminated = reason === 'terminated';
   const expired = reason === 'expired';
-  return signals.taskRevoked.send({ sender: request.task, request, terminated, signum, expired }, logger);
+  const request = { ...headers, args, kwargs };
+  return signals.taskRevoked.send({ sender: request.task, request, reason, terminated, signum, expired }, logger);
 }
 
 /**

@@ -51,5 +51,5 @@ export async function revoke(
   };
   await (features.trackerOf(request)?.storing?.(request, record, store) ?? store());
   await endHold(request, 'ack', ports);
-  await emitRevoked(headers, reason, signum, logger);
+  await emitRevoked(request, reason, signum, logger);
 }

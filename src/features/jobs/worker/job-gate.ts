@@ -257,7 +257,7 @@ export class JobGate {
 
   async #drop(request: Request, reason: 'cancelled' | 'copy'): Promise<'over'> {
     const { id, headers, body, delivery, deliveryInfo, logFields } = request;
-    if (reason === 'cancelled') await this.#runs.cancel(id, recordOf(headers, body, deliveryInfo));
+    if (reason === 'cancelled') await this.#runs.cancelRequest(request, recordOf(headers, body, deliveryInfo));
     else {
       await closeIfFailed(request, this.#ports);
       // With `keepOrder`, the job that resumes this one inherits its permit, and may not have arrived yet.

@@ -32,6 +32,8 @@ import { decideRevoked } from './job-revoked.ts';
 import { dueTimeOf } from './kept-progress.ts';
 import type { DiscardReason } from '../../../worker/request/end.ts';
 import type { Request } from '../../../worker/request/request.ts';
+import { emitRevoked } from '../../../worker/reporting/worker-signals.ts';
+import { markIdleCancel } from '../store/idle-cancels.ts';
 import { untilWritten } from './until-written.ts';
 
 export interface JobRunsPorts extends JobClosingPorts {
@@ -89,7 +91,7 @@ export class JobRuns {
     const message = recordOf({ ...headers, custom: { ...headers.custom, [CALL_HEADER]: call } }, body, deliveryInfo);
     await keepLastProgress(this.#ports, id);
     const shelving = await untilWritten(() => store.shelve(id, message, checkpoint), signal);
-    if (shelving === 'cancelled') await this.cancel(id, message);
+    if (shelving === 'cancelled') await this.cancelRequest(request, message);
     if (shelving !== 'shelved') return shelving;
     handedOn.add(request);
     await backend.store(
@@ -262,11 +264,18 @@ export class JobRuns {
     try {
       for (const { id, record, meta } of await store.read(ids)) {
         if (record?.shelvedAt == null || record.resumedAs !== null || meta?.paused === true) continue;
+        await markIdleCancel(store, id);
         await this.cancel(id, await store.messageIfValid(id));
       }
     } catch (error) {
       logger.error('Paused jobs that were revoked could not be cancelled', { error });
     }
+  }
+
+  /** Ends a cancelled job whose request is not settled as revoked, which would send the signal. */
+  async cancelRequest(request: Request, message: MessageRecord): Promise<void> {
+    await this.cancel(request.id, message);
+    await emitRevoked(request, 'revoked', null, this.#ports.logger);
   }
 
   /** Marks a job that is not running as cancelled, and fails the chain or chord in its message. */

@@ -16,6 +16,7 @@ import { Members } from '../store/members.ts';
 import { isJobMessage } from '../../../protocol/job-message.ts';
 import { JobStore } from '../store/store.ts';
 import { earlyAckedJobs } from './early-acked-jobs.ts';
+import { signalIdleCancels } from './idle-cancel-signals.ts';
 import { JobGate, type JobGatePorts } from './job-gate.ts';
 import { JobRuns } from './job-runs.ts';
 import { jobStopMessage } from './job-log-messages.ts';
@@ -32,7 +33,16 @@ import { needsEndCallbacks } from '../../../tasks/hooks.ts';
 type Ports = Pick<Parts, 'app' | 'backend' | 'background' | 'channel' | 'config' | 'credit' | 'followUps' | 'logger'> &
   Pick<
     Parts,
-    'broker' | 'nodename' | 'park' | 'revoked' | 'settlement' | 'signal' | 'state' | 'taskEvents' | 'unfinished'
+    | 'broker'
+    | 'nodename'
+    | 'park'
+    | 'revoked'
+    | 'settlement'
+    | 'signal'
+    | 'state'
+    | 'taskEvents'
+    | 'types'
+    | 'unfinished'
   >;
 
 export function isJob({ type, headers, kwargs }: Request): boolean {
@@ -133,7 +143,10 @@ export class Jobs implements WorkerFeature {
   }
 
   async revoked(ids: readonly string[]): Promise<void> {
+    if (this.#store === undefined) return;
     await this.runs?.cancelShelved(ids);
+    // Receivers may be slow, and must not delay the reply to the revoke.
+    this.#parts.background.run('signalling cancelled jobs', signalIdleCancels(this.#store, ids, this.#parts));
   }
 
   rejoined(): void {

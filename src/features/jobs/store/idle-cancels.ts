@@ -1,0 +1,19 @@
+/**
+ * A job that is cancelled while it has no message, such as a paused one, reaches no worker that would send `taskRevoked`.
+ * So its record is marked before it ends, and one of the workers that hear of its revoke claims the signal.
+ */
+import type { JobStore } from './store.ts';
+
+const FIELDS = { mark: 'idle_cancel', claim: 'idle_cancel_signalled' };
+
+/** Call this before the job is ended, which gives the record its TTL. */
+export async function markIdleCancel({ redis, keys }: JobStore, id: string): Promise<void> {
+  await redis.command('HSET', keys.record(id), FIELDS.mark, 1);
+}
+
+/** Returns true for at most one caller, and only for a marked job. */
+export async function claimIdleCancel({ redis, keys }: JobStore, id: string): Promise<boolean> {
+  const record = keys.record(id);
+  if ((await redis.command('HEXISTS', record, FIELDS.mark)) !== 1) return false;
+  return (await redis.command('HSETNX', record, FIELDS.claim, 1)) === 1;
+}
