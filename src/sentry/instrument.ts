@@ -35,6 +35,7 @@ export class SentryInstrument implements Instrument {
   readonly #sdk: SentrySdk;
   readonly #propagates: boolean;
   readonly #monitors: Monitors;
+  readonly #runSpans = new WeakSet<object>();
 
   constructor(sdk: SentrySdk, options: CeleryIntegrationOptions) {
     this.#sdk = sdk;
@@ -47,6 +48,7 @@ export class SentryInstrument implements Instrument {
     const options = { name: task.name, op: 'queue.process', attributes: attributesOf(task) };
     const inSpan = (): Promise<RunEnd> =>
       this.#sdk.startSpan(options, async (span) => {
+        this.#runSpans.add(span);
         const end = await run();
         const { outcome, error } = end;
         const hasFailed = outcome.kind === 'failure' || outcome.kind === 'timeout';
@@ -60,6 +62,12 @@ export class SentryInstrument implements Instrument {
     // A task from the broker continues the trace named in its message headers. An eager task runs inside its caller, so
     // it is in the right trace already.
     return this.#inScopeOf(task, () => (isEager ? inSpan() : this.#continueTrace(headers, inSpan)));
+  }
+
+  /** `startSpan` overwrites the status of a span that is still open when its callback rejects. */
+  suspended(): void {
+    const span = this.#sdk.getActiveSpan();
+    if (span !== undefined && !this.#runSpans.has(span)) span.setStatus({ code: STATUS.ok }).end();
   }
 
   send<Result>(headers: Headers, queue: string, publish: () => Promise<Result>): Promise<Result> {

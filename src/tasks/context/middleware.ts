@@ -3,6 +3,7 @@
  * docs/write/middleware.md. In Celery, you would override `Task.__call__` in a base class instead.
  */
 import { IllegalStateError } from '../../errors.ts';
+import { isInstrumented, reportingSuspension } from '../tracing/instruments.ts';
 import type { TaskContext } from './context.ts';
 
 /**
@@ -31,7 +32,8 @@ export async function callThrough(
   }
   const calls: Promise<unknown>[] = [];
   const returned: unknown = await layer(task, () => {
-    const call = callThrough(inner, task, handler);
+    const running = callThrough(inner, task, handler);
+    const call = isInstrumented() ? reportingSuspension(running) : running;
     // The middleware may never await the promise that `next()` returns, for example after a timeout of its own. Attach
     // a handler, so that a later failure is not an unhandled rejection, which would crash the process.
     call.catch(() => undefined);

@@ -51,6 +51,8 @@ export interface Instrument {
   inject(headers: Headers): void;
   /** Calls `work` in the trace identified by the headers, without creating a span. */
   resume<Result>(headers: Readonly<Headers>, work: () => Promise<Result>): Promise<Result>;
+  /** Keeps the active span, if a middleware has opened it, from failing with the suspension that it is about to see. */
+  suspended?(): void;
   /** Called in the worker's main process after the outcome is stored, within the run's trace. */
   settled?(task: TaskContext, settled: Settled): void;
   /** Wraps the sending of a periodic task. `send` accepts headers to add to the message. */

@@ -6,6 +6,7 @@ import { customHeaders, joinedHeaders } from '../../protocol/task-message.ts';
 import type { TaskContext } from '../context/context.ts';
 import { saveAsyncContext, lastThrown } from '../context/run-details.ts';
 import type { RunOutcome } from '../outcome/outcome.ts';
+import { isSuspension } from '../outcome/predicates.ts';
 import {
   registeredInstruments,
   type DueEntry,
@@ -45,6 +46,19 @@ export async function instrumentRun(task: TaskContext, run: () => Promise<RunOut
     task.logger.error('The tracing of this task has failed', { error });
   }
   return { ...(await (running ?? run())), trace };
+}
+
+/**
+ * Follows the promise of a middleware's `next()`. That must reject at a suspension, so that a transaction is rolled back,
+ * but a span that the middleware has opened has not failed.
+ */
+export async function reportingSuspension(running: Promise<unknown>): Promise<unknown> {
+  try {
+    return await running;
+  } catch (thrown) {
+    if (isSuspension(thrown)) for (const instrument of await findInstruments()) instrument.suspended?.();
+    throw thrown;
+  }
 }
 
 /** Publishes a message wrapped in all tracers, which write their trace headers into it. */

@@ -64,6 +64,7 @@ interface Provider {
 class OpenTelemetry implements Instrument {
   readonly header = 'traceparent';
   readonly #api: typeof Api;
+  readonly #runSpans = new WeakSet<Api.Span>();
 
   constructor(api: typeof Api) {
     this.#api = api;
@@ -75,10 +76,18 @@ class OpenTelemetry implements Instrument {
     const parent = propagation.extract(contexts.active(), context.request.headers);
     const options = { kind: SpanKind.CONSUMER, attributes: attributesOf(context) };
     return trace.getTracer(NAME).startActiveSpan(`run ${context.name}`, options, parent, async (span) => {
+      this.#runSpans.add(span);
       const end = await run();
       this.#end(span, end);
       return end;
     });
+  }
+
+  /** The status OK is final. */
+  suspended(): void {
+    const span = this.#api.trace.getActiveSpan();
+    if (span === undefined || this.#runSpans.has(span)) return;
+    span.setAttribute('celeriac.suspended', true).setStatus({ code: this.#api.SpanStatusCode.OK });
   }
 
   /** Emits the span of a failed attempt that has none, because a killed process cannot export its own. */

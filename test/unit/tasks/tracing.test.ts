@@ -5,6 +5,7 @@ import {
   context,
   propagation,
   ROOT_CONTEXT,
+  SpanStatusCode,
   trace,
   TraceFlags,
   type Context,
@@ -12,6 +13,7 @@ import {
   type SpanOptions,
   type Tracer,
 } from '@opentelemetry/api';
+import { Retry, type RetryPlan } from '../../../src/tasks/outcome/predicates.ts';
 import { runTask } from '../../../src/tasks/trace.ts';
 import { instrumentSend, isInstrumented } from '../../../src/tasks/tracing/instruments.ts';
 import { bench } from './runtime.ts';
@@ -170,4 +172,18 @@ test('the Sentry trace and custom headers are copied into the nested headers fie
   const { traceparent: written, 'sentry-trace': sentry } = headers;
   expect(sentry).toBe(`${'a'.repeat(32)}-0000000000000001-1`);
   expect(headers['headers']).toEqual({ tenant: 'acme', user: 7, traceparent: written, 'sentry-trace': sentry });
+});
+
+test.each([
+  ['a suspension', { waits: {} }, { code: SpanStatusCode.OK }],
+  ['a retry', {}, undefined],
+])("only a suspension gives a middleware's span a final status: %s", async (_, plan, status) => {
+  const middleware = (_task: unknown, next: () => Promise<unknown>) => tracer.startActiveSpan('own', {}, () => next());
+  const thrown = new Retry({ args: null, kwargs: null, ...plan } as RetryPlan, 'later');
+  const { definition, context: task } = bench(() => Promise.reject(thrown), { middleware });
+  await runTask(definition, task, [], {});
+  expect(spans.map((span) => [span.name, span.status])).toEqual([
+    ['run tasks.t', undefined],
+    ['own', status],
+  ]);
 });

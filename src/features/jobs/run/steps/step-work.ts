@@ -1,7 +1,9 @@
 /** The kinds of work of a step. These functions check the arguments of `task.step`, `task.call`, `task.sleep` and `task.waitFor`. */
 import { types } from 'node:util';
+import { chooseBackend } from '../../../../backend/choice.ts';
 import type { AnySignature } from '../../../../canvas/signature.ts';
-import { IllegalStateError } from '../../../../errors.ts';
+import type { CoreApp } from '../../../../client/app.ts';
+import { BackendError, IllegalStateError } from '../../../../errors.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
 import { checkValueName } from '../../store/job-values.ts';
@@ -57,6 +59,10 @@ export function valueWork(task: TaskContext, name: string, options: unknown): Wo
   if ((isEager || calledDirectly) && !task.isCapturing)
     throw new IllegalStateError(
       `step "${name}" waits for a value, which cannot reach a task that runs without a worker. In a test, pass it in the option steps of runTask`,
+    );
+  if (!task.isCapturing && chooseBackend((task.app as CoreApp).config)?.kind !== 'redis')
+    throw new BackendError(
+      `step "${name}" waits for a value, which only a job in a Redis result backend can receive. Set result_backend to a redis:// URL`,
     );
   return { kind: 'value', untilMs: timeoutOf(name, options) };
 }
