@@ -1,4 +1,6 @@
-/** Attaches unique tasks and debounce to sending. Limits need nothing from a sender. */
+/** Attaches unique tasks and debounce to sending. Limits need nothing from a sender, except from a task that waits for its call. */
+import type { TaskCall } from '../../canvas/canvas-app.ts';
+import type { CoreApp } from '../../client/app.ts';
 import type { Connection, Outlet } from '../../client/connection.ts';
 import type { Feature } from '../../client/feature.ts';
 import { REPLACED_KEYS_HEADER, replacedKeysAfter } from '../../protocol/replaced-keys.ts';
@@ -9,6 +11,8 @@ import { uniqueSending, uniqueSends } from './unique/sending.ts';
 import { ADMISSION_OPTIONS } from './options.ts';
 import { isSameScope } from '../../protocol/scope.ts';
 import { withPassedHeaders } from '../../tasks/context/passed-headers.ts';
+import { partsOf } from '../../tasks/context/context.ts';
+import type { TaskDefinition } from '../../tasks/task.ts';
 import { ConfigError } from '../../errors.ts';
 
 export const admission: Feature = {
@@ -53,6 +57,16 @@ export const admission: Feature = {
       },
     };
   },
+
+  runtime: () => ({
+    async heldByCaller(task, call) {
+      const { limits, unique } = (partsOf(task).task as TaskDefinition).options;
+      const { celeriacQueueLimits } = (task.app as CoreApp).config;
+      if (limits?.keepOrder !== true && unique === undefined && Object.keys(celeriacQueueLimits).length === 0)
+        return undefined;
+      return (await import('./held-by-caller.ts')).heldByCaller(task, call as TaskCall);
+    },
+  }),
 
   replacementHeaders({ id, headers, args, kwargs }, definition, config) {
     const key =

@@ -13,6 +13,7 @@ import { deriveConditions } from '../../operations/health/derive.ts';
 import { Onsets } from '../../operations/health/onsets.ts';
 import { readBacklogs, type Fronts } from '../../operations/health/reading/backlogs.ts';
 import { beatStoppedSince } from '../../operations/health/reading/beat-stop.ts';
+import { readBlockedCalls } from '../../operations/health/reading/blocked-calls.ts';
 import { BlockedKeys } from '../../operations/health/reading/blocked-keys.ts';
 import { readBlockingRuns } from '../../operations/health/reading/blocking-runs.ts';
 import { runChecks } from '../../operations/health/reading/checks.ts';
@@ -190,6 +191,7 @@ export class Health {
       isRecording,
       blockingIds: isRecording ? await readBlockingRuns(ports, records).catch(unlessRefused) : [],
       blockingCalls: isRecording ? await this.#blockedKeys.read(ports, records).catch(unlessRefused) : [],
+      blockedCalls: isRecording ? await readBlockedCalls(ports, records).catch(unlessRefused) : [],
       unseenJobs: hasEvents && this.#jobs !== null ? await readUnseenJobs(this.#jobs, past).catch(unlessRefused) : [],
       unstoredResults: await readUnstoredResults(() => this.#openResults(), records).catch(unlessRefused),
       tasks: isRecording ? tasks : tasks.map((task) => ({ ...task, running: [] })),

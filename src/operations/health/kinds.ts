@@ -23,6 +23,7 @@ export const CONDITION_KINDS = [
   'slow-task',
   'dropped-task',
   'unstored-result',
+  'blocked-call',
   // The subject is a worker.
   'lost-worker',
   'crashing-worker',

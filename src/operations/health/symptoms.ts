@@ -28,6 +28,8 @@ export interface Symptoms {
   readonly unstoredResults?: readonly UnstoredResult[];
   /** The worker processes that run or have recently left. */
   readonly workers?: readonly Pick<WorkerProcess, 'name' | 'status' | 'active' | 'blockedBy'>[];
+  /** The oldest first. */
+  readonly blockedCalls?: readonly BlockedCall[];
   readonly clocks?: readonly WorkerClock[];
   /** The oldest first. */
   readonly drops?: readonly Drop[];
@@ -141,6 +143,14 @@ export interface UnstoredResult {
   readonly name: string;
   readonly parentId: string;
   readonly atMs: number;
+}
+
+/** A child that cannot start, because the tasks that wait for it keep what it needs. */
+export interface BlockedCall {
+  readonly id: string;
+  readonly name: string;
+  readonly sinceMs: number;
+  readonly needs: 'keepOrder permit' | 'unique key';
 }
 
 export interface WorkerClock {

@@ -256,6 +256,11 @@ test.each<Case>([
 
   ['slots that wait in get()', { workers: [{ ...IN_GET, status: 'online' }] }, 'warning blocked-worker'],
   ['slots that waited in get() on a stopped worker', { workers: [{ ...IN_GET, status: 'stopped' }] }, ''],
+  [
+    'a child that its parent blocks',
+    { blockedCalls: [{ id: 'a', name: 'save', sinceMs: ago(40), needs: 'unique key' }] },
+    'warning blocked-call',
+  ],
   ['a clock that is seconds off', { clocks: [{ name: 'a@h', offsetMs: 25_000 }] }, ''],
   [
     'clocks that are minutes off',

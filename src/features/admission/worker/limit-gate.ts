@@ -9,10 +9,10 @@
  */
 import type { WaitLists } from '../limits/wait-lists.ts';
 import { PythonError } from '../../../protocol/exceptions.ts';
-import { BadKey, keyReader, type KeyNames, type KeyReader } from '../../../tasks/arguments/argument-key.ts';
+import { BadKey } from '../../../tasks/arguments/argument-key.ts';
 import { readMapCall } from '../../../tasks/map-slices.ts';
-import type { LimitOptions } from '../../../tasks/options/feature-types.ts';
-import { limitName, type QueueLimitOptions } from '../limits/options.ts';
+import type { QueueLimitOptions } from '../limits/options.ts';
+import { limitKeyOf, rulesOf, type Rule } from '../limits/rules.ts';
 import type { NextCall } from '../../../tasks/outcome/predicates.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import {
@@ -32,20 +32,6 @@ export type LimitPorts = Pick<
   Parts,
   'channel' | 'config' | 'gates' | 'logger' | 'pool' | 'settlement' | 'state' | 'types' | 'unfinished'
 >;
-
-/** A limit or a `fairBy` rule, as it applies to one task type in one queue. */
-interface Rule {
-  readonly name: string;
-  /**
-   * Extracts the value of `by` from a task's arguments; each value is limited separately. Null if the limit has no
-   * `by`.
-   */
-  readonly read: KeyReader | null;
-  readonly failsWithoutKey: boolean;
-  readonly limitsConcurrency: boolean;
-  readonly keepsOrder: boolean;
-  readonly isFairBy: boolean;
-}
 
 type LimitedCall = Pick<Request, 'args' | 'kwargs'> & { readonly definition: TaskDefinition };
 
@@ -287,50 +273,4 @@ export class LimitGate {
       `Task ${name}[${id}] ${consequence}: the message ${reason}. Further occurrences are not logged`,
     );
   }
-}
-
-/**
- * Returns the name under which Redis stores a queue's limit, or its `fairBy` rule (`turns`). A `fairBy` rule is treated
- * like a limit without a concurrency or rate.
- */
-export function queueLimitName(queue: string, kind: 'queue' | 'turns' = 'queue'): string {
-  return `${kind}/${limitName(queue)}`;
-}
-
-/**
- * Builds the limits that apply to a task in a queue. `fairBy` comes first: a message that lacks only a free worker slot
- * waits in the list of its first rule, and should then be scheduled fairly.
- */
-function rulesOf(definition: TaskDefinition, queue: string, queueOptions: QueueLimitOptions = {}): readonly Rule[] {
-  const { limits } = definition.options;
-  const { fairBy, rate, concurrency, onBadKey } = queueOptions;
-  const rules: Rule[] = [];
-  if (fairBy !== undefined)
-    rules.push({ ...ruleOf(queueLimitName(queue, 'turns'), { by: fairBy, onBadKey }, definition), isFairBy: true });
-  if (rate !== undefined || concurrency !== undefined)
-    rules.push(ruleOf(queueLimitName(queue), queueOptions, definition));
-  if (limits !== undefined) rules.push(ruleOf(limitName(limits.name ?? definition.name), limits, definition));
-  return rules;
-}
-
-function limitKeyOf(name: string, key: string | null): string {
-  return key === null ? name : `${name}:${key}`;
-}
-
-function ruleOf(
-  name: string,
-  options: Pick<LimitOptions, 'concurrency' | 'keepOrder'> & {
-    readonly by?: KeyNames;
-    readonly onBadKey?: LimitOptions['onBadKey'] | undefined;
-  },
-  definition: TaskDefinition,
-): Rule {
-  return {
-    name,
-    read: options.by === undefined ? null : keyReader(options.by, definition),
-    failsWithoutKey: options.onBadKey === 'fail',
-    limitsConcurrency: options.concurrency !== undefined,
-    keepsOrder: options.keepOrder === true,
-    isFairBy: false,
-  };
 }

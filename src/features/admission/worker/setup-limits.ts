@@ -12,7 +12,8 @@ import { parseLimitConfig, limitName, readQueueLimits, type QueueLimitOptions } 
 import { nearestName } from '../../../util/values/nearest.ts';
 import type { TaskType } from '../../../worker/request/task-type.ts';
 import { isStaleLimit } from './stale-limits.ts';
-import { LimitGate, queueLimitName, type LimitPorts } from './limit-gate.ts';
+import { LimitGate, type LimitPorts } from './limit-gate.ts';
+import { queueLimitName } from '../limits/rules.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import type { Jobs } from '../../jobs/worker/jobs.ts';
 

@@ -40,7 +40,20 @@ export function taskConditions(system: Symptoms): Condition[] {
     const first = bySubject.get(key);
     bySubject.set(key, first === undefined ? each : { ...first, ...extentOf([first, each]) });
   }
-  return [...bySubject.values(), ...unstoredResults(system)];
+  return [...bySubject.values(), ...unstoredResults(system), ...blockedCalls(system)];
+}
+
+function blockedCalls({ blockedCalls: all = [] }: Symptoms): Condition[] {
+  const firsts = all.filter((call) => call === all.find(({ name }) => name === call.name));
+  return firsts.map(({ name, sinceMs, needs }) => {
+    const ids = all.flatMap((call) => (call.name === name ? call.id : []));
+    const calls = taskCount(pluralize(ids.length, 'call'), ids);
+    return condition('blocked-call', 'warning', {
+      ...{ subject: name, sinceMs, affected: ids.length, counts: [calls] },
+      summary: `Task ${name} cannot start in at least ${calls.text}, because the tasks that wait for it keep the ${needs} that it needs`,
+      next: 'cancel the tasks that wait. Then give the child a limit or key of its own, or do its work in a step',
+    });
+  });
 }
 
 function unstoredResults({ unstoredResults: all = [] }: Symptoms): Condition[] {

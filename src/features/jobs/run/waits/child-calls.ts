@@ -4,7 +4,6 @@
  */
 import { createHash, randomUUID } from 'node:crypto';
 import type { Backend } from '../../../../backend/backend.ts';
-import type { TaskCall } from '../../../../canvas/canvas-app.ts';
 import type { AnySignature } from '../../../../canvas/signature.ts';
 import type { CoreApp } from '../../../../client/app.ts';
 import { BackendError, IllegalStateError, TimeoutError } from '../../../../errors.ts';
@@ -21,7 +20,7 @@ import { Chunker } from '../../../../util/async/chunker.ts';
 import { hashOf } from '../../store/call.ts';
 import type { ChildCall } from '../../store/journal-fields.ts';
 import type { Activity } from '../tree/activity.ts';
-import { ChildSender } from './child-sender.ts';
+import { callOf, ChildSender } from './child-sender.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { OpenWaits, Wait } from './open-waits.ts';
 import { attemptOf, isOfAttempt, type Replay } from '../outcomes/step-failures.ts';
@@ -130,6 +129,7 @@ export class ChildCalls {
     const calls = this.#callsOf(name);
     const index = signature === undefined ? calls.length - 1 : (this.#thrown.get(name) ?? 0);
     const isNew = index === calls.length;
+    if (isNew && untilMs === null && signature !== undefined) await this.#sender.checkCanStart(name, signature);
     let call = calls[index] ?? this.#newCall(signature as AnySignature);
     const save = async (change: Partial<ChildCall>): Promise<void> => {
       calls[index] = call = { ...call, ...change };
@@ -296,10 +296,6 @@ export function failedCall(error: Error, retries: number): ChildCall {
 /** The error is copied, because the parent may wait for longer than the child's result is kept. */
 function failureOf({ status, result, traceback }: Outcome): Outcome {
   return { status, traceback, result: readWireException(result) ?? toWireException(result) };
-}
-
-function callOf({ task, args, kwargs, options }: AnySignature): TaskCall {
-  return { task, args, kwargs, options, argsAsList: false };
 }
 
 function dueTimeOf({ options: { eta, countdown } }: AnySignature): number {

@@ -1,12 +1,15 @@
 /** Sends and cancels the children of one run. */
 import { SEND_MARK } from '../../../../broker/routing/send-marks.ts';
+import type { TaskCall } from '../../../../canvas/canvas-app.ts';
 import type { AnySignature, TaskSignature } from '../../../../canvas/signature.ts';
 import { appParts, type CoreApp } from '../../../../client/app.ts';
+import { IllegalStateError } from '../../../../errors.ts';
 import { toWireException } from '../../../../protocol/exceptions.ts';
 import { OWNER_HEADER } from '../../../../protocol/job-message.ts';
 import type { TaskMeta } from '../../../../protocol/result-meta.ts';
 import { FAILURE } from '../../../../protocol/states.ts';
 import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
+import { isInHook } from '../../../../tasks/context/write-guard.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
 import { cancelCalls } from '../../store/children.ts';
 import type { ChildCall, FormerCall } from '../../store/journal-fields.ts';
@@ -69,6 +72,19 @@ export class ChildSender {
     return signature.port().config().taskAlwaysEager && !task.isCapturing ? result.meta() : undefined;
   }
 
+  /** @throws IllegalStateError if the call could start only after this task has ended. */
+  async checkCanStart(step: string, signature: AnySignature): Promise<void> {
+    const task = this.#task;
+    const { runtime, run } = partsOf(task);
+    // Only the handler of a worker's run is sure to keep its permit and its key.
+    if (run === undefined || isInHook(task) || this.#appOf(signature) === undefined) return;
+    const held = await runtime.heldByCaller?.(task, callOf(signature));
+    if (held === undefined) return;
+    throw new IllegalStateError(
+      `step "${step}" could never end: ${signature.task} needs the ${held}, which ${task.name} keeps while it waits. Do that work in task.step(), or give the call another key`,
+    );
+  }
+
   /** Stops a child whose parent no longer waits for it. Never rejects. */
   async cancel(signature: AnySignature | undefined, id: string): Promise<void> {
     const app = this.#appOf(signature);
@@ -100,4 +116,8 @@ export class ChildSender {
       return null; // The worker and the job manager report a corrupt meta.
     }
   }
+}
+
+export function callOf({ task, args, kwargs, options }: AnySignature): TaskCall {
+  return { task, args, kwargs, options, argsAsList: false };
 }
