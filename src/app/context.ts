@@ -22,6 +22,7 @@ import {
 } from '../features/jobs/run/lists/process-items.ts';
 import { ResumableRun } from '../features/jobs/run/resumable-run.ts';
 import { callWork, sleepWork, stepWork, valueWork, type WaitOptions } from '../features/jobs/run/steps/step-work.ts';
+import { mayBeReplay } from '../features/jobs/run/quiet-replay.ts';
 import type { JobKeys } from '../features/jobs/store/keys.ts';
 import { waitsOf } from '../protocol/waits.ts';
 import { isJobMessage } from '../protocol/job-message.ts';
@@ -61,9 +62,15 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
   /** Any task may use steps and checkpoints, but only the runs that do get this. */
   #resumable: ResumableRun | undefined;
   #progressReports = 0;
+  /** The number of states that were stored before `#resumable` existed. */
+  #earlyStates = 0;
 
   get #run(): ResumableRun {
-    return (this.#resumable ??= new ResumableRun(this, (...progress) => super.progress(...progress)));
+    return (this.#resumable ??= new ResumableRun(
+      this,
+      (...progress) => super.progress(...progress),
+      this.#earlyStates,
+    ));
   }
 
   /** @internal */
@@ -86,7 +93,7 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
     return this.#run.job;
   }
 
-  /** The number of {@link progress} calls outside steps and items. @internal */
+  /** The number of {@link progress} calls outside steps and items, by which a worker of 1.2.0 skips them in its replay. @internal */
   get progressReports(): number {
     return this.#progressReports;
   }
@@ -243,7 +250,27 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
   }
 
   override replace(signature: object): Promise<never> {
-    return this.#run.replace(() => super.replace(signature));
+    return this.#run.replace(signature, () => super.replace(signature));
+  }
+
+  override async updateState(update: Parameters<CoreContext['updateState']>[0]): Promise<void> {
+    const isOwn = (update.taskId ?? this.request.id) === this.request.id;
+    await (isOwn ? this.#storeUnlessReplayed(() => super.updateState(update)) : super.updateState(update));
+  }
+
+  /** Resolves to false if an earlier run has stored this state. The progress would otherwise run backwards in each replay. */
+  #storeUnlessReplayed(store: () => Promise<void>): Promise<unknown> {
+    const { request } = this;
+    if (this.#resumable !== undefined || waitsOf(request) !== null || (mayBeReplay(request) && this.#isJob))
+      return this.#run.quiet.storeState(store);
+    this.#earlyStates += 1;
+    return store();
+  }
+
+  /** Avoids `this.job`, which would allocate a JobRun for ordinary tasks too. */
+  get #isJob(): boolean {
+    const { headers, kwargs } = this.request;
+    return partsOf(this).task.options.job === true || isJobMessage(headers, kwargs);
   }
 
   /**
@@ -259,17 +286,10 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
     message = '',
     extra: Readonly<Record<string, unknown>> = {},
   ): Promise<void> {
-    const isReplayed =
-      this.#resumable?.steps.isNested !== true &&
-      (this.#progressReports += 1) <= Number(waitsOf(this.request)?.reports);
-    // The progress would otherwise run backwards after each wait.
-    if (isReplayed) return;
-    await super.progress(current, total, message, extra);
-    const { headers, kwargs } = this.request;
-    const { options } = partsOf(this).task;
-    // Avoids `this.job`, which would allocate a JobRun for ordinary tasks too.
-    if (!(this.jobRun?.isJob ?? (options.job === true || isJobMessage(headers, kwargs)))) return;
-    if (options.pauseOnProgress === true) await this.job.pauseAtProgress(current, total, extra);
+    if (this.#resumable?.steps.isNested !== true) this.#progressReports += 1;
+    const isStored = await this.#storeUnlessReplayed(() => super.progress(current, total, message, extra));
+    if (isStored === false || !this.#isJob) return;
+    if (partsOf(this).task.options.pauseOnProgress === true) await this.job.pauseAtProgress(current, total, extra);
     await this.job.keepProgress(current, total, extra);
   }
 }

@@ -92,7 +92,7 @@ export class Resumption {
       if (job.status === 'failed' && checkpoint === undefined && (await readSteps(store, id)) === null)
         throw conflict(job, 'resumed: it has saved no checkpoint. Restart it');
       if (!isResumable(job) && job.status !== 'failed') throw conflict(job, 'resumed');
-      let message = await store.message(id);
+      let message = await (job.status === 'failed' ? store.messageToResume(id) : store.message(id));
       const mayWait = job.status === 'paused' && job.state !== PAUSED && job.state !== 'REVOKED';
       if (mayWait && (message === null || !app.registry.has(message.task))) {
         // The job shows as paused, but no worker has stored the PAUSED state. Its message may still be in the queue, or

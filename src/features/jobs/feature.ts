@@ -1,8 +1,10 @@
 /** Attaches jobs to the app and to the runs of tasks. */
+import { SEND_MARK } from '../../broker/routing/send-marks.ts';
 import type { Feature } from '../../client/feature.ts';
 import { SEND_TO_JOB } from '../../protocol/builtin-tasks.ts';
 import { METADATA_HEADER, resumedIds, RESUMES_HEADER } from '../../protocol/job-message.ts';
 import { cleanupCompletedJobs, healthCheck } from './maintenance.ts';
+import { replacementMark } from './run/replacement.ts';
 import { sendToJob } from './send-to-job.ts';
 import { jobKeys } from './store/keys.ts';
 import { isCanvasMember, sentJobRegistrar } from './sent-jobs.ts';
@@ -38,9 +40,12 @@ export const jobs: Feature = {
 
   // A resumed job also stores its outcome under the ids of the jobs that it resumed, because callers wait for those. The
   // task that takes over its id must do the same, so it becomes a job too.
-  heirHeaders({ headers }, own) {
+  heirHeaders(request, own) {
+    const { headers } = request;
     const resumed = resumedIds(headers);
-    if (resumed.length === 0) return undefined;
-    return { [METADATA_HEADER]: headers[METADATA_HEADER] ?? {}, ...own, [RESUMES_HEADER]: resumed };
+    const mark = replacementMark(request);
+    const marked = mark && { ...own, [SEND_MARK]: mark };
+    if (resumed.length === 0) return marked;
+    return { [METADATA_HEADER]: headers[METADATA_HEADER] ?? {}, ...own, ...marked, [RESUMES_HEADER]: resumed };
   },
 };

@@ -20,12 +20,15 @@ export interface JobLogOptions {
   readonly keep: { readonly logLines: number; readonly logSeconds: number };
   readonly values: () => KeyValue | Promise<KeyValue>;
   readonly logger: TaskLogger;
+  /** Returns true for a line that an earlier run has written. Its promises resolve in order, and never reject. */
+  readonly isRepeated?: ((line: string) => boolean | Promise<boolean>) | undefined;
 }
 
 export class JobLog implements TaskLogger {
   readonly #options: JobLogOptions;
   #waiting: string[] = [];
   #writing: Promise<void> | undefined;
+  #deciding: Promise<void> | undefined;
   #hasWarned = false;
 
   constructor(options: JobLogOptions) {
@@ -50,12 +53,25 @@ export class JobLog implements TaskLogger {
 
   /** Resolves when all lines logged so far have been written to Redis or dropped after an error. */
   async written(): Promise<void> {
+    await this.#deciding;
     while (this.#writing !== undefined) await this.#writing;
   }
 
   #add(level: keyof TaskLogger, message: unknown, given: unknown): void {
-    this.#options.logger[level](message, given);
-    this.#waiting.push(line(level, readMessage(message), readFields(message, given)));
+    const timestamp = new Date().toISOString();
+    const text = line(timestamp, level, readMessage(message), readFields(message, given));
+    const add = (isRepeated: boolean): void => {
+      if (isRepeated) return;
+      this.#options.logger[level](message, given);
+      this.#append(text);
+    };
+    const isRepeated = this.#options.isRepeated?.(text.replace(`"timestamp": "${timestamp}"`, '')) ?? false;
+    if (typeof isRepeated === 'boolean') add(isRepeated);
+    else this.#deciding = isRepeated.then(add);
+  }
+
+  #append(text: string): void {
+    this.#waiting.push(text);
     const { logLines } = this.#options.keep;
     if (this.#waiting.length > logLines) this.#waiting.splice(0, this.#waiting.length - logLines);
     this.#writing ??= this.#write();
@@ -78,9 +94,9 @@ export class JobLog implements TaskLogger {
   }
 }
 
-function line(level: string, message: string, { error, ...rest }: Fields): string {
+function line(timestamp: string, level: string, message: string, { error, ...rest }: Fields): string {
   const fields = error === undefined ? rest : { ...rest, error: errorText(error) };
-  const head = { timestamp: new Date().toISOString(), level: level.toUpperCase(), message: truncate(message) };
+  const head = { timestamp, level: level.toUpperCase(), message: truncate(message) };
   try {
     const text = dumps({ ...fields, ...head });
     if (text.length <= MAX_CHARACTERS * 2) return text;

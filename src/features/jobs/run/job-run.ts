@@ -8,7 +8,7 @@ import { readMeta } from '../store/meta.ts';
 import type { JobKeys } from '../store/keys.ts';
 import { isJobMessage } from '../../../protocol/job-message.ts';
 import type { Checkpoint } from './journal/checkpoint.ts';
-import { JobLog } from './job-log.ts';
+import { JobLog, type JobLogOptions } from './job-log.ts';
 import { Pause } from '../../../tasks/outcome/predicates.ts';
 import { CheckpointSchedule } from './lists/process-items.ts';
 import type { TaskRequest } from '../../../tasks/outcome/request.ts';
@@ -20,6 +20,7 @@ export interface JobRunPorts {
   readonly values: () => KeyValue | Promise<KeyValue>;
   readonly checkpoint: Checkpoint;
   readonly logger: TaskLogger;
+  readonly isRepeated: JobLogOptions['isRepeated'];
   /** The value of the task's `job` option. */
   readonly isJobTask: boolean;
   readonly throwIfAborted: () => void;
@@ -46,8 +47,8 @@ export class JobRun {
 
   /** The job's log, which is stored in Redis in addition to the worker's log. */
   get log(): JobLog {
-    const { keys, request, values, logger } = this.#ports;
-    this.#log ??= new JobLog({ key: keys.log(request.id), keep: keys.settings, values, logger });
+    const { keys, request, values, logger, isRepeated } = this.#ports;
+    this.#log ??= new JobLog({ key: keys.log(request.id), keep: keys.settings, values, logger, isRepeated });
     return this.#log;
   }
 

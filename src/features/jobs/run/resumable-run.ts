@@ -4,7 +4,7 @@ import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
 import { partsOf, type TaskContext } from '../../../tasks/context/context.ts';
 import { headerConfigOf } from '../../../tasks/context/passed-headers.ts';
 import type { SuccessOutcome } from '../../../tasks/outcome/outcome.ts';
-import { guardWrite } from '../../../tasks/context/write-guard.ts';
+import { guardWrite, isLate } from '../../../tasks/context/write-guard.ts';
 import { isIgnore } from '../../../tasks/outcome/predicates.ts';
 import type { RunHooks } from '../../../tasks/trace.ts';
 import { callOf, hashOf, inheritedCall, readCall, type Call, type CallConfig } from '../store/call.ts';
@@ -19,6 +19,10 @@ import { Journal } from './journal/journal.ts';
 import type { JournalPorts } from './journal/journal-writer.ts';
 import { VersionedProgress } from './journal/versioned-progress.ts';
 import { reportLateHandler } from './waits/late-handler.ts';
+import { STEP_COUNT, OF_RUN } from '../store/journal-fields.ts';
+import { JournalSize } from './journal/journal-size.ts';
+import { QuietReplay } from './quiet-replay.ts';
+import { carryOver, isCallOf, unreceivedValues } from './replacement.ts';
 import { Steps } from './steps/steps.ts';
 import { isLaterAttempt } from '../../../protocol/origin.ts';
 
@@ -33,14 +37,24 @@ export class ResumableRun implements RunHooks {
   readonly #progress: VersionedProgress;
   readonly #journal: Journal;
   readonly #firstList: LoopStore;
+  readonly #earlyStates: number;
+  readonly #size: JournalSize;
+  /** A further reader, whose use is no sign that the run has progress. */
+  readonly #reader: () => Progress;
+  /** The steps that are about to return a stored result. */
+  readonly #replaying = new Set<string>();
+  #quiet: QuietReplay | undefined;
   #call: Promise<string> | undefined;
   #hasReplayed = false;
   #hadList: Promise<boolean> | undefined;
   #hasSavedProgress = false;
   #isReplaced = false;
 
-  /** @param storeProgress - stores the PROGRESS state, without saving a checkpoint or pausing. */
-  constructor(task: TaskContext, storeProgress: LoopPorts['progress']) {
+  /**
+   * @param storeProgress - stores the PROGRESS state, without saving a checkpoint or pausing
+   * @param earlyStates - the number of states that the handler has stored so far
+   */
+  constructor(task: TaskContext, storeProgress: LoopPorts['progress'], earlyStates = 0) {
     const keys = partsOf(task).runtime.jobKeys ?? STANDARD_KEYS;
     const { request, name } = task;
     const { options } = partsOf(task).task;
@@ -53,7 +67,8 @@ export class ResumableRun implements RunHooks {
     const memory = request.calledDirectly ? new MemoryKeyValue() : undefined;
     const steps = memory === undefined ? progress : new Progress({ id: request.id, keys, values: () => memory, call });
     const [startsWhen, blankStart] = [startRuleOf(task), blankStartOf(partsOf(task).run)];
-    const journal = new Journal({ taskName: name, guard, startsWhen, blankStart, progress: steps });
+    const afterRead = (): Promise<void> => this.#finishReplacement();
+    const journal = new Journal({ taskName: name, guard, afterRead, startsWhen, blankStart, progress: steps });
     const given = (): unknown => checkpointFromKwargs(request.kwargs);
     const checkpoint = new Checkpoint(request.id, name, values, { keys, given, guard, journal, progress });
     this.#firstList = {
@@ -65,7 +80,13 @@ export class ResumableRun implements RunHooks {
     };
     this.#task = task;
     this.#keys = keys;
-    this.#storeProgress = storeProgress;
+    this.#storeProgress = (...report) => {
+      this.#quiet?.noteState();
+      return storeProgress(...report);
+    };
+    this.#earlyStates = earlyStates;
+    this.#size = new JournalSize(task, journal);
+    this.#reader = () => new Progress({ id: request.id, keys, values, call });
     this.#progress = progress;
     this.#journal = journal;
     this.checkpoint = checkpoint;
@@ -73,10 +94,27 @@ export class ResumableRun implements RunHooks {
       journal,
       checkpoint: this.#firstList,
       pausePoint: async () => (request.calledDirectly ? task.throwIfAborted() : task.pausePoint()),
-      onReplay: (step) => this.#warnOfOtherArguments(step),
+      onReplay: (step) => {
+        this.#replaying.add(step);
+        return this.#warnOfOtherArguments(step);
+      },
+      onOutcome: (step, result) => this.#noteOutcome(step, result),
+      beforeDrain: (isSuspended) => this.#quiet?.save(isSuspended),
       onLate: (idleMs) => void reportLateHandler(task, steps, idleMs),
       task,
     });
+    if (earlyStates > 0) void this.quiet;
+  }
+
+  get quiet(): QuietReplay {
+    const { request } = this.#task;
+    return (this.#quiet ??= new QuietReplay({
+      request,
+      journal: this.#journal,
+      progress: this.#reader(),
+      root: this.steps.root,
+      earlyStates: this.#earlyStates,
+    }));
   }
 
   get job(): JobRun {
@@ -87,6 +125,7 @@ export class ResumableRun implements RunHooks {
       values: () => task.values(),
       checkpoint: task.checkpoint,
       logger: task.logger,
+      isRepeated: (line) => this.quiet.isRepeated(line),
       isJobTask: partsOf(task).task.options.job === true,
       throwIfAborted: () => task.throwIfAborted(),
       onPause: (pause) => this.steps.interrupt(pause),
@@ -113,7 +152,8 @@ export class ResumableRun implements RunHooks {
   }
 
   afterReturn(): Promise<void> {
-    return this.steps.afterReturn();
+    const catchingUp = this.#quiet?.catchUp();
+    return catchingUp === undefined ? this.steps.afterReturn() : catchingUp.then(() => this.steps.afterReturn());
   }
 
   afterThrow(thrown: unknown): Promise<unknown> {
@@ -130,6 +170,13 @@ export class ResumableRun implements RunHooks {
     return this.checkpoint.clearsOnSuccess || this.#hasOwnProgress ? { call, clearsCheckpoint: true } : {};
   }
 
+  /** @param result - undefined if the step has thrown */
+  #noteOutcome(step: string, result: string | undefined): void {
+    const isReplayed = this.#replaying.delete(step);
+    if (result !== undefined && !isReplayed) this.#size.add(step, result);
+    this.#quiet?.noteOutcome(result === undefined ? 'thrown' : isReplayed ? 'replayed' : 'new');
+  }
+
   /** Saves reported progress as the checkpoint, unless a list could mistake it for its own, or lose its own to it. */
   async #saveProgress(data: object, isExplicit = false): Promise<void> {
     // A list's checkpoint has no `current`. Progress has, and may have any other field.
@@ -144,10 +191,11 @@ export class ResumableRun implements RunHooks {
   }
 
   /** Clears the steps and calls `send`. The replacement has the same id, and may start before this run has ended. */
-  async replace(send: () => Promise<never>): Promise<never> {
+  async replace(signature: object, send: () => Promise<never>): Promise<never> {
     const task = this.#task;
     const { headers, deliveryInfo } = task.request;
     try {
+      if (await this.#carriesOver(signature)) return await send();
       if (this.#hasOwnProgress) {
         const clearing = this.checkpoint.clear();
         this.#isReplaced = true;
@@ -168,6 +216,44 @@ export class ResumableRun implements RunHooks {
       if (!isIgnore(thrown)) this.#isReplaced = false;
       throw thrown;
     }
+  }
+
+  /** Resolves to true if the job replaces itself with its own task, and its journal has been prepared for that. */
+  async #carriesOver(signature: object): Promise<boolean> {
+    const task = this.#task;
+    const { request } = task;
+    if (request.isEager || request.calledDirectly || isLate(task) || !task.job.isJob) return false;
+    // Without a result backend there is no journal.
+    if ((await task.values()).progress === undefined) return false;
+    const progress = this.#reader();
+    const { fields } = await progress.read();
+    if (!this.#hasOwnProgress && !(STEP_COUNT in fields)) return false;
+    if (!isCallOf(task.name, signature)) {
+      for (const name of unreceivedValues(fields))
+        task.log.warn(
+          `the job has received the value "${name}", but replaces itself with another task, which does not get it`,
+        );
+      return false;
+    }
+    this.#isReplaced = true;
+    const call = await this.#callHash;
+    await guardWrite(task, () => carryOver(progress, request, fields, { call, signature }));
+    this.#journal.reset();
+    return true;
+  }
+
+  /** Ends the run with the replacement that an earlier run has prepared, but not sent. */
+  async #finishReplacement(): Promise<void> {
+    const task = this.#task;
+    const note = this.#journal.notes('replacement').get(OF_RUN);
+    if (note === undefined) return;
+    // A replacement with the same arguments differs only in its nesting.
+    const isOwn = note.call === (await this.#callHash) && task.request.replacedTaskNesting !== note.nesting + 1;
+    if (!isOwn || note.signature === null) return this.#journal.saveNote('replacement', OF_RUN, undefined);
+    await task.replace(note.signature).catch((thrown: unknown) => {
+      this.steps.interrupt(thrown);
+      throw thrown;
+    });
   }
 
   get #callHash(): Promise<string> {

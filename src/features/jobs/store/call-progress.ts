@@ -77,7 +77,12 @@ export class Progress {
   async handOver(): Promise<void> {
     const { checkpoint, fields } = await this.#apply({ kind: 'read', withFields: true });
     if (STEP_COUNT in fields) await this.clear();
-    else if (checkpoint !== null) await this.#apply({ kind: 'disown' });
+    else if (checkpoint !== null) await this.disown();
+  }
+
+  /** Leaves the progress to the next call that writes under this id. */
+  async disown(): Promise<void> {
+    await this.#apply({ kind: 'disown' });
   }
 
   /** The signs of a pause or cancel: the flag, and the meta of an older Python manager, which may ask for a pause. */

@@ -38,6 +38,8 @@ export const VERSION_FIELD = 'celeriac:version';
 export const LOOP_PREFIX = 'celeriac:loop:';
 
 export const MAX_SHOWN_STEPS = 1000;
+/** The name of a note that belongs to no step. */
+export const OF_RUN = '';
 
 /** The notes that a step can have. Paths are stored as they are, and the others as JSON. */
 export interface StepNotes {
@@ -55,6 +57,12 @@ export interface StepNotes {
   readonly former: FormerCall;
   /** Set if the function has returned a result that cannot be stored. It outlasts a retry. */
   readonly unstored: { readonly parentId: string; readonly message: string };
+  /** Set for a wait whose result was deleted with its item, although its value stays. */
+  readonly received: true;
+  /** Has the name OF_RUN. */
+  readonly reports: Reports;
+  /** Has the name OF_RUN. The task with which a call is replacing itself (run/replacement.ts). */
+  readonly replacement: { readonly call: string; readonly nesting: number; readonly signature: object | null };
 }
 
 export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
@@ -65,6 +73,9 @@ export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
   calls: 'celeriac:calls:',
   former: 'celeriac:former:',
   unstored: 'celeriac:unstored:',
+  received: 'celeriac:received:',
+  reports: 'celeriac:reports:',
+  replacement: 'celeriac:replacement:',
 };
 
 /** A step that a job has started with `task.step`, `task.call`, `task.sleep` or `task.waitFor`. */
@@ -106,6 +117,14 @@ export interface OpenWaitNote {
   readonly kind: WaitingStep['kind'];
   readonly sinceMs: number;
   readonly untilMs: number | null;
+}
+
+/** The log lines and states that the next run would repeat, by their keys (run/quiet-replay.ts). */
+export interface Reports {
+  /** The id of the task that has made them. */
+  readonly id: string;
+  readonly counts: Readonly<Record<string, number>>;
+  readonly lastState: string;
 }
 
 /** The attempt of a task in which something has happened. */

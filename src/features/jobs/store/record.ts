@@ -186,6 +186,8 @@ export const FIELD = {
   lastProgress: 'last_progress',
   /** The job's waits after a suspension, snooze or retry (job-waiting.ts). Its next start deletes them. */
   waiting: 'waiting',
+  /** The message with which a job has failed after it replaced itself. A resume sends it, and a restart the original. */
+  replacement: 'replacement',
   /** The latest steps of a completed job (kept-steps.ts). */
   steps: 'steps',
 } as const;

@@ -93,6 +93,13 @@ export class JobStore {
     return packed == null ? null : unpackMessage(key, packed);
   }
 
+  /** Returns the message from which a job continues when it is resumed. @throws DecodeError if the message is corrupt */
+  async messageToResume(id: string): Promise<MessageRecord | null> {
+    const key = this.keys.record(id);
+    const text = (await this.redis.command('HGET', key, FIELD.replacement)) as string | null;
+    return text === null ? this.message(id) : readMessage(key, text);
+  }
+
   /** Like `message`, but returns null for a corrupt message, so that the caller can still finish the job. */
   async messageIfValid(id: string): Promise<MessageRecord | null> {
     try {

@@ -11,7 +11,7 @@ import type { ResultRecord, TaskMeta } from '../../../protocol/result-meta.ts';
 import { CANCELLED, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from '../store/ending.ts';
 import { currentJob, type CurrentJob } from '../store/current-job.ts';
 import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
-import { recordOf, type MessageRecord } from '../store/record.ts';
+import { recordOf, writeMessage, type MessageRecord } from '../store/record.ts';
 import { nowIso, type Shelving, type StoredJob } from '../store/store.ts';
 import { PAUSED, readStatus } from '../store/status.ts';
 import type { Delivery } from '../../../broker/holding/delivery.ts';
@@ -121,8 +121,22 @@ export class JobRuns {
     if (write !== null && record.state === 'SUCCESS') await this.#succeeding(id);
     const running = record.state === 'SUCCESS' ? undefined : this.#running.get(delivery);
     if (running !== undefined) await keepLastProgress(this.#ports, id, running.continues);
+    if (running !== undefined && record.state === 'FAILURE') await this.#keepReplacement(request, running);
     await write?.();
     await this.#ended(request, record);
+  }
+
+  /** The steps and values of a job that has replaced itself belong to its latest call. Never rejects. */
+  async #keepReplacement({ id, name, headers, body, deliveryInfo }: Request, { call }: RunningJob): Promise<void> {
+    const { store, logger } = this.#ports;
+    if (headers.replacedTaskNesting === 0) return;
+    try {
+      if ((await store.messageIfValid(id))?.task !== name) return;
+      const message = recordOf({ ...headers, custom: { ...headers.custom, [CALL_HEADER]: call } }, body, deliveryInfo);
+      await store.setRecord(id, { replacement: writeMessage(message) });
+    } catch (error) {
+      logger.warn(`Job ${id} has replaced itself, but a resume would continue its first call`, { error });
+    }
   }
 
   /**

@@ -132,7 +132,8 @@ export class Jobs implements WorkerFeature {
 
   left(request: Request): void {
     const { ack, delivery, end } = request;
-    if (continuationOf(request)?.kind === 'retry') forgetRetryMark(request, this.#parts);
+    const kind = continuationOf(request)?.kind;
+    if (kind === 'retry' || (kind === 'replace' && isJob(request))) forgetRetryMark(request, this.#parts);
     else if (end?.kind === 'success' && end.call !== undefined) this.#clearAfterAck(request);
     const runs = end === null ? this.#runsIfRunning(request) : undefined;
     if (runs === undefined) return;

@@ -1,7 +1,8 @@
 /**
  * Keeps a task with steps from splitting in two. If its worker dies between the send of a retry and the ack, both the
  * retry and the old message run, and each would repeat the steps of the other. So the retry is sent with a mark that is
- * named after the old message (broker/routing/send-marks.ts), and an old message whose mark exists is dropped.
+ * named after the old message (broker/routing/send-marks.ts), and an old message whose mark exists is dropped. A job
+ * that replaces itself uses the same mark (../run/replacement.ts).
  */
 import { markOf, SEND_MARK, type SendMark } from '../../../broker/routing/send-marks.ts';
 import { appParts } from '../../../client/app.ts';
@@ -9,6 +10,7 @@ import type { Parts } from '../../../worker/parts.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import { inheritedCall } from '../store/call.ts';
+import { continuationMark } from '../store/continuation-mark.ts';
 
 type Ports = Pick<Parts, 'app' | 'logger' | 'background'>;
 
@@ -31,14 +33,23 @@ export function isNotRetried(request: Request, ports: Ports): GateResult {
 async function dropIfMarked(request: Request, mark: SendMark, { app, logger }: Ports): Promise<boolean> {
   const { marks } = app[appParts].broker();
   if (!(await marks.has(mark))) return true;
-  logger.info(`Task ${request.name}[${request.id}] is delivered again, but its retry has been sent`, request.logFields);
+  logger.info(
+    `Task ${request.name}[${request.id}] is delivered again, but its retry or replacement has been sent`,
+    request.logFields,
+  );
   if (await request.delivery.ack()) marks.forget(mark);
   return false;
 }
 
+/** Returns true if the message's retry or replacement has been sent. */
+export async function hasMark(request: Request, { app }: Pick<Ports, 'app'>): Promise<boolean> {
+  const mark = markFor(request);
+  return mark !== undefined && app[appParts].broker().marks.has(mark);
+}
+
 /** Deletes the mark once the old message is gone. If another worker has recovered that message, it needs the mark. */
 export function forgetRetryMark(request: Request, { app, background }: Ports): void {
-  const mark = markOf(request.headers.custom);
+  const mark = request.end?.kind === 'ignored' ? markFor(request) : markOf(request.headers.custom);
   const { acknowledged } = request.delivery;
   if (mark === undefined || acknowledged === undefined) return;
   const forget = (wasHeld: boolean): void => {
@@ -47,8 +58,6 @@ export function forgetRetryMark(request: Request, { app, background }: Ports): v
   background.run('deleting the mark of a retry', acknowledged.then(forget));
 }
 
-/** A redelivered message keeps its delivery tag. */
 function markFor({ id, envelope }: Request): SendMark | undefined {
-  const tag = envelope.properties['delivery_tag'];
-  return typeof tag === 'string' && tag !== '' ? { name: `retry:${id}:${tag}`, number: 1 } : undefined;
+  return continuationMark(id, envelope.properties);
 }

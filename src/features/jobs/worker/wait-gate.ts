@@ -19,16 +19,17 @@ import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import { Progress } from '../store/call-progress.ts';
 import { inheritedCall } from '../store/call.ts';
-import { IDLE_FIELD, VALUE_PREFIX } from '../store/journal-fields.ts';
+import { IDLE_FIELD, NOTE_PREFIXES, OF_RUN, VALUE_PREFIX } from '../store/journal-fields.ts';
 import { jobKeys } from '../store/keys.ts';
 import { CallWatcher } from './call-watcher.ts';
 import { suspensionMessage } from './job-log-messages.ts';
 import type { JobRuns } from './job-runs.ts';
 import { LostCalls } from './lost-calls.ts';
+import { hasMark } from './retry-marks.ts';
 
 export type WaitGatePorts = Pick<
   Parts,
-  'backend' | 'background' | 'broker' | 'channel' | 'config' | 'logger' | 'park' | 'signal' | 'taskEvents'
+  'app' | 'backend' | 'background' | 'broker' | 'channel' | 'config' | 'logger' | 'park' | 'signal' | 'taskEvents'
 >;
 
 /**
@@ -104,12 +105,23 @@ export class WaitGate {
   async #remainingWaits(request: Request, waits: Waits): Promise<Waits | null> {
     const { calls, untilMs, loss } = waits;
     if (Date.now() >= (untilMs ?? Infinity) || loss?.lost !== undefined) return null;
+    if (request.deliveryInfo.redelivered && (await this.#isReplaced(request))) return null;
     const metas = calls.length === 0 ? [] : await this.#ports.backend.fetchMany(calls);
     const hasOutcome = metas.some((meta) => meta instanceof Error || READY_STATES.has(meta.status));
     if (hasOutcome || (await this.#isSignalled(request, waits))) return null;
     return loss === undefined || Date.now() < loss.atMs
       ? waits
       : { ...waits, loss: await this.#lostCalls.check(loss, calls, metas) };
+  }
+
+  /** Returns true if the job has died while it replaced itself. The value that had ended its wait is gone by then. */
+  async #isReplaced(request: Request): Promise<boolean> {
+    if (this.#jobOf(request) === undefined) return false;
+    const [fields, isSent] = await Promise.all([
+      this.#progressOf(request).readSome([NOTE_PREFIXES.replacement + OF_RUN]),
+      hasMark(request, this.#ports),
+    ]);
+    return isSent || Object.keys(fields).length > 0;
   }
 
   /** Returns true if an awaited value has come, the handler has gone on, or the job is asked to pause. */

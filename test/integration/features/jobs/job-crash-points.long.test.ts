@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { STORE } from '../../../../src/backend/redis/scripts.ts';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { ACK } from '../../../../src/broker/holding/scripts.ts';
-import { Celeriac, chain, chord, type AsyncResult } from '../../../../src/index.ts';
+import { Celeriac, chain, chord, JobManager, type AsyncResult } from '../../../../src/index.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/keys.ts';
 import { NAME_SUCCESSOR } from '../../../../src/features/jobs/store/scripts.ts';
 import { END } from '../../../../src/features/jobs/store/transition-scripts.ts';
@@ -16,7 +16,7 @@ import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, tempFolder, useRedis } from '../../../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../../../support/processes.ts';
-import { calls, Proxy, type Instant, type Matcher } from '../../../support/proxy.ts';
+import { calls, Proxy, pushes, type Instant, type Matcher } from '../../../support/proxy.ts';
 import { until } from '../../../support/until.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', '..', 'dist', 'index.js');
@@ -36,6 +36,11 @@ app.task('double', { bind: true }, async (task, items) =>
 app.task('snoozing', { bind: true, acksLate: true }, async (task) => {
   await task.step('charge', async () => (await app.backend()).redis.command('INCR', 'charges'));
   if (task.request.eta === null) throw task.snooze(0);
+});
+app.task('endless', { bind: true, job: true }, async (task, n) => {
+  const message = await task.waitFor('message ' + n);
+  await task.step('handle', async () => (await app.backend()).redis.command('RPUSH', 'handled', message));
+  if (n < 2) throw await task.replace(app.signature('endless', { args: [n + 1] }));
 });
 app.task('body', (results) => results);
 `;
@@ -197,8 +202,36 @@ test('a task with steps whose worker dies between the send of its retry and the 
   const survivor = await start(url, 'survivor');
   await redis.command('ZADD', brokerKeys.members, 'XX', 1, instance);
   await result.get();
-  await until('the old message to be dropped', () => survivor.output().includes('but its retry has been sent'));
+  await until('the old message to be dropped', () =>
+    survivor.output().includes('but its retry or replacement has been sent'),
+  );
   await until('no message to be left', async () => (await redis.command('EXISTS', 'unacked', 'celery')) === 0);
   await until('no mark to be left', async () => String(await redis.command('KEYS', 'celeriac:sent:retry:*')) === '');
   expect(await redis.command('GET', 'charges')).toBe('1');
+});
+
+test.each([
+  ['before', pushes('endless')],
+  ['after', calls(ACK)],
+])('a job whose worker dies %s the send of its own replacement handles each value once', async (_, matches) => {
+  const manager = new JobManager(client);
+  const waitsIn = (name: string) =>
+    until(name, async () => (await manager.getJob(id)).waiting?.steps[0]?.name === name);
+  const victim = await start(proxy.url, 'victim');
+  const [instance] = (await redis.command('ZRANGE', brokerKeys.members, 0, -1)) as [string];
+  const id = await manager.createJob('endless', { args: [0] });
+  await waitsIn('message 0');
+  await until('the suspension', async () => (await redis.command('ZCARD', 'celeriac:parked:celery')) === 1);
+  const held = proxy.hold('command', matches);
+  await manager.sendToJob(id, 'message 2', 'c');
+  await manager.sendToJob(id, 'message 0', 'a');
+  await held;
+  await victim.kill();
+  await start(url, 'survivor');
+  await redis.command('ZADD', brokerKeys.members, 'XX', 1, instance);
+  await waitsIn('message 1');
+  await manager.sendToJob(id, 'message 1', 'b');
+  await client.asyncResult(id).get();
+  await until('no message to be left', async () => (await redis.command('EXISTS', 'unacked', 'celery')) === 0);
+  expect(await redis.command('LRANGE', 'handled', 0, -1)).toEqual(['a', 'b', 'c']);
 });

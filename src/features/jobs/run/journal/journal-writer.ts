@@ -18,6 +18,8 @@ export interface JournalPorts {
   readonly startsWhen?: 'stored' | 'sent' | 'queued';
   /** Set if the journal is known to be empty. */
   readonly blankStart?: PauseSigns | undefined;
+  /** Awaited after the journal is read, before any step uses it. */
+  readonly afterRead?: () => Promise<void>;
   readonly guard: <T>(write: () => Promise<T>) => Promise<T | undefined>;
 }
 

@@ -189,10 +189,13 @@ export class Journal {
   #drop(path: string): Change[] {
     const changes: Change[] = [...(this.#loops.get(path)?.keys() ?? [])].map((field) => [field, undefined]);
     for (const name of this.#items.get(path) ?? []) {
+      const record = this.stepOf(name);
+      const isReceived = record?.kind === 'value' && record.state === 'completed';
       this.#results.delete(name);
       changes.push([RESULT_PREFIX + name, undefined]);
       // The owner stays, so that a name that was used twice keeps failing.
       for (const kind of NOTES) if (kind !== 'owner') changes.push(...this.#setNote(kind, name, undefined));
+      if (isReceived) changes.push(...this.#setNote('received', name, true));
     }
     this.#loops.delete(path);
     this.#items.delete(path);
@@ -254,6 +257,7 @@ export class Journal {
       ...this.notes('calls').values(),
     ];
     for (const { order = 0 } of ends.flat()) this.#lastOrder = Math.max(this.#lastOrder, order);
+    await this.#ports.afterRead?.();
   }
 
   #readField(field: string, text: string): void {

@@ -24,6 +24,10 @@ export interface StepPorts extends StepRunnerPorts {
   readonly checkpoint: LoopStore;
   /** Called if the handler goes on after it was cut off, with the idle time that would have sufficed. */
   readonly onLate: (idleMs: number) => void;
+  /** Called when a step returns its encoded result to the handler, or throws. */
+  readonly onOutcome: (name: string, result: string | undefined) => void;
+  /** Called after the handler has thrown, before its open steps are abandoned. Never rejects. */
+  readonly beforeDrain: (isSuspended: boolean) => Promise<void> | undefined;
 }
 
 /** The latest start of a step in this run. */
@@ -58,6 +62,11 @@ export class Steps {
       },
       waits.root,
     );
+  }
+
+  /** The block of the handler itself. */
+  get root(): Block {
+    return this.#root;
   }
 
   /** True if the caller is inside a step or an item. */
@@ -164,11 +173,13 @@ export class Steps {
     if (isSuspension(error)) warnOfUnreplayed(this.#ports.task, this.#ports.journal, this.#starts, this.#beganAtMs);
     this.#hasThrown = true;
     this.#waits.stopSuspending();
+    const saving = this.#ports.beforeDrain(isSuspension(error));
     await this.#root.activity.drain(isSuspension(error) ? 'suspended' : 'thrown', { awaitsLoops });
     await this.#runner.forget(endingOf({ ...end, isStopped: isStopped() }).forgets).catch((cause: unknown) => {
       logger.warn('the next run may throw the errors of failed steps again', { error: cause });
     });
     this.#waits.close();
+    await saving;
     return isSuspension(error) ? this.#waits.snooze() : error;
   }
 
@@ -183,9 +194,12 @@ export class Steps {
     this.#starts.set(name, start);
     try {
       const interruption = this.#interruptionOf(parent);
-      return decodeResult(await this.#runner.resultOf({ name, work, parent, activity, interruption }));
+      const result = await this.#runner.resultOf({ name, work, parent, activity, interruption });
+      this.#ports.onOutcome(name, result);
+      return decodeResult(result);
     } catch (error) {
       start.hasThrown = true;
+      this.#ports.onOutcome(name, undefined);
       parent.noteThrown(error);
       throw error;
     }

@@ -50,6 +50,10 @@ export class Activity {
     return this.#isAwaited;
   }
 
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
   get hasChildren(): boolean {
     return this.#children.size > 0;
   }

@@ -24,7 +24,7 @@ if started_at and started_at ~= '' and started_at ~= ARGV[13] then return snapsh
 
 redis.call('HSET', RECORD, 'started_at', ARGV[13], 'instance', ARGV[14], 'worker', ARGV[15], 'acks_late', ARGV[16])
 if needs_message then
-  redis.call('HDEL', RECORD, 'message', 'message_z', 'last_progress')
+  redis.call('HDEL', RECORD, 'message', 'message_z', 'last_progress', 'replacement')
   redis.call('HSET', RECORD, ARGV[17], ARGV[18])
 end
 redis.call('HDEL', RECORD, 'waits_since', 'succeeding', 'ended', 'ended_as', 'ended_at', 'unpaused', 'restarted_as',

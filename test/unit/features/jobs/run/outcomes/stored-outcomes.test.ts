@@ -188,3 +188,26 @@ describe('work that finishes beside an open resource', () => {
     expect(run.warnings()).toEqual([]);
   });
 });
+
+describe('a large journal', () => {
+  const steps = (from: number, to: number, result: unknown) => (task: TaskContext) =>
+    Promise.all(Array.from({ length: to - from }, (_, n) => task.step(`step ${from + n}`, () => result)));
+
+  test.each<[string, number, unknown]>([
+    ['5000 steps', 5000, 1],
+    ['16 MiB', 3, 'x'.repeat(5 * 2 ** 20)],
+  ])('causes one warning when it passes %s, counting earlier runs', async (limit, count, result) => {
+    const run = newJob();
+    await expect(run((task) => steps(0, count, result)(task).then(fail))).rejects.toThrow('refused');
+    expect(run.warnings()).toEqual([]);
+    await run(steps(0, count + 2, result));
+    expect(run.warnings()).toEqual([expect.stringContaining(`more than ${limit}`)]);
+  });
+
+  test('does not count the steps of items, which are deleted', async () => {
+    const run = newJob();
+    const result = 'x'.repeat(5 * 2 ** 20);
+    await run((task) => task.processWithCheckpoints([1, 2, 3, 4], (n) => task.step(`item ${n}`, () => result)));
+    expect(run.warnings()).toEqual([]);
+  });
+});
