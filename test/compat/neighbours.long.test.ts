@@ -12,6 +12,7 @@ import { testPort } from '../support/channel.ts';
 import { autoClose, tempFolder, useRedis } from '../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../support/processes.ts';
 import { calls, Proxy } from '../support/proxy.ts';
+import { releaseTest } from '../support/release-run.ts';
 import { CHECKED_RELEASES, releasedCheckout, releasesSince, whyNotReleased } from '../support/released.ts';
 import { until } from '../support/until.ts';
 
@@ -177,7 +178,7 @@ withHistory('a rollback to b8a4c1d, which has no limits', () => {
     deployment = new Deployment();
   });
 
-  test('the old worker runs the tasks that waited for a limit, after the visibility timeout', async () => {
+  releaseTest('the old worker runs the tasks that waited for a limit, after the visibility timeout', async () => {
     const limited = { CELERY_TASK_ANNOTATIONS: JSON.stringify({ part: { limits: { rate: '1/h' } } }) };
     const current = await startWorker({ broker: deployment.url }, { app: APP, env: limited });
     const sent = await Promise.all([1, 2, 3].map((value) => deployment.part(value).applyAsync()));
@@ -264,7 +265,7 @@ withHistory('the wait lists of limits, shared with an older release', () => {
     },
   );
 
-  test('a current worker runs the rate-limited messages that release 04f51eb left waiting', async () => {
+  releaseTest('a current worker runs the rate-limited messages that release 04f51eb left waiting', async () => {
     const rated = (rate: string) => ({ CELERY_TASK_ANNOTATIONS: JSON.stringify({ echo: { rate_limit: rate } }) });
     const old = await start('04f51eb', rated('1/h'));
     const values = Array.from({ length: 20 }, (_, i) => i);
