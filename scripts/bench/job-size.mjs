@@ -47,6 +47,9 @@ function makeApp() {
     for (const name of ['load', 'calculate', 'save']) await task.step(name, () => task.log.info(`${name} order ${id}`));
     return id;
   });
+  app.task('size.many', { bind: true, job: true }, async (task, /** @type {number} */ id) => {
+    for (let n = 0; n < 100; n += 1) await task.step(`charge ${n}`, () => id);
+  });
   return app;
 }
 
@@ -107,7 +110,12 @@ try {
     );
     await redis.flushdb();
   }
-  for (const [name, what] of Object.entries({ 'size.plain': 'alone', 'size.steps': 'with three steps and log lines' }))
+  const kinds = {
+    'size.plain': 'alone',
+    'size.steps': 'with three steps and log lines',
+    'size.many': 'with 100 steps',
+  };
+  for (const [name, what] of Object.entries(kinds))
     console.log(`short arguments, ${what}: ${((await bytesOfShortJob(name)) / 1000).toFixed(1)} kB beyond its result`);
 } finally {
   await manager.close();

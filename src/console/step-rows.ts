@@ -23,6 +23,9 @@ export interface Timeline {
   readonly toMs: number;
 }
 
+/** Returns a step's error as its job would have it. A child's error reaches the step wrapped in a TaskError. */
+export const errorOfStep = ({ error }: Step): string | null => error?.replace(/^TaskError: (?=\S+: )/u, '') ?? null;
+
 export function timelineOf(
   { steps, status, waiting }: Pick<Job, 'steps' | 'status' | 'waiting'>,
   nowMs: number,

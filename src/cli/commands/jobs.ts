@@ -31,7 +31,7 @@ interface ListFlags extends JsonFlag {
   readonly cursor?: string;
 }
 
-const MAX_LISTED_WAITS = 3;
+const MAX_WAITS_IN_A_LINE = 3;
 const EXAMPLE_ID = '4f1b4c4e-06d5-4d59-9b07-a1a1b3b4f1a5';
 
 export function jobsCommand(): Command {
@@ -239,7 +239,7 @@ async function readLog(
 
 function formatJob({ jobId, status, createdAt, taskName, jobType, userId, waiting }: Job): string {
   const more = [jobType === null ? '' : `type=${jobType}`, userId === null ? '' : `user=${userId}`];
-  const waits = waiting == null ? '' : formatWaiting(waiting, MAX_LISTED_WAITS);
+  const waits = waiting == null ? '' : formatWaiting(waiting, MAX_WAITS_IN_A_LINE);
   return [jobId, status.padEnd(9), (createdAt ?? '').padEnd(32), taskName ?? '', ...more, waits]
     .map(printable)
     .join('  ')

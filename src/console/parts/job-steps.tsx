@@ -4,7 +4,7 @@ import { useContext, useState } from 'preact/hooks';
 import type { Job } from '../documents.ts';
 import { absolute, count, duration, shortId } from '../format.ts';
 import { link } from '../route.ts';
-import { shortened, timelineOf, type StepRow } from '../step-rows.ts';
+import { errorOfStep, shortened, timelineOf, type StepRow } from '../step-rows.ts';
 import { Caller } from './action.tsx';
 import { Card, State, toneOf } from './basics.tsx';
 import { ChildFailure, mayHaveResult, StepResult } from './step-outcomes.tsx';
@@ -67,7 +67,7 @@ export function JobSteps({ job, childJobs }: { job: Job; childJobs: readonly str
                         {role === 'admin' && mayHaveResult(job, step) && (
                           <StepResult job={job} step={step} isEager={!showsAll} />
                         )}
-                        {step.error !== null && !isPassedOn(row) && <code class="bad">{step.error}</code>}
+                        {step.error !== null && !isPassedOn(row) && <code class="bad">{errorOfStep(step)}</code>}
                       </div>
                     </td>
                     <td>

@@ -11,7 +11,7 @@ interface Props {
   readonly isEager: boolean;
 }
 
-const PREVIEW_LENGTH = 48;
+const PREVIEW_LENGTH = 36;
 const RARELY_MS = 60_000;
 /** Another sender's value can come at any time. */
 const VALUE_MS = 5000;
@@ -34,9 +34,9 @@ export function StepResult({ job, step: { name, state, kind }, isEager }: Props)
   if (result === null) return isOpen ? <span class="quiet">{error?.message ?? (data && 'no result')}</span> : null;
   const isCut = !isOpen && result.length > PREVIEW_LENGTH;
   return (
-    <span class="result">
+    <span class={isOpen && result.length > PREVIEW_LENGTH ? 'result whole' : 'result'}>
       <span class="quiet">{kind === 'value' ? 'received' : 'returned'}</span>{' '}
-      <code>{isCut ? `${result.slice(0, PREVIEW_LENGTH)}…` : result}</code>{' '}
+      <code>{isCut ? `${result.slice(0, PREVIEW_LENGTH)}…` : result}</code>
       {result.length > PREVIEW_LENGTH && toggle(isOpen ? 'Less' : 'More')}
     </span>
   );

@@ -29,7 +29,6 @@ export function Jobs({ params }: Route) {
     <Page title="Jobs">
       <div class="filters" role="search">
         <SelectFilter name="status" label="Status" value={status} options={STATUS_OPTIONS} />
-        <TextFilter name="task_name" label="Task" value={task_name} hint="the full name" suggestions={names} />
         <SelectFilter name="waits_for" label="Waits for" value={waits_for} options={WAIT_OPTIONS} />
         <TextFilter
           name="waiting_step"
@@ -38,6 +37,7 @@ export function Jobs({ params }: Route) {
           hint="the full name"
           suggestions={[...steps]}
         />
+        <TextFilter name="task_name" label="Task" value={task_name} hint="the full name" suggestions={names} />
       </div>
       <div class="card">
         <Loaded from={page}>

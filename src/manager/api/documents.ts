@@ -72,7 +72,7 @@ export const JobDocument = z
       ),
     waiting: z
       .object({
-        steps: waitingSteps.describe('The first 100 steps that wait. Empty after a retry or a snooze'),
+        steps: waitingSteps.describe('Up to 100 steps that wait. Empty after a retry or a snooze'),
         until: nullableString.describe('When the job runs again at the latest'),
       })
       .nullable()

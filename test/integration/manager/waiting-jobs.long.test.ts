@@ -1,5 +1,8 @@
 /** An operator finds waiting jobs, follows them to their children, and reads their steps. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { pruneIndex } from '../../../src/features/jobs/store/pruning.ts';
 import { STANDARD_KEYS as keys } from '../../../src/features/jobs/store/keys.ts';
 import { InputError, type Celeriac, type JobManager, type JobQuery } from '../../../src/index.ts';
@@ -8,6 +11,7 @@ import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
+const CLI = join(import.meta.dirname, '../../../dist/cli/main.js');
 const server = useRedis();
 const JOB = { bind: true, job: true } as const;
 let url: string;
@@ -71,6 +75,19 @@ describe('a list by waits', () => {
     const own = await api.ask(keyOf('bob'), 'GET', '/jobs?waits_for=value&waiting_step=approval');
     expect(own.body).toMatchObject({ count: 1, jobs: [{ job_id: 'b' }] });
     expect((await api.ask(keyOf('bob'), 'GET', '/jobs?waits_for=time')).status).toBe(400);
+  });
+
+  test('finds an approval behind more than 100 calls, also from a terminal', async () => {
+    const part = app.signature('part').set({ queue: 'nobody' });
+    app.task('wide', JOB, (task) =>
+      Promise.all([...Array.from({ length: 101 }, (_, n) => task.call(`part ${n}`, part)), task.waitFor('approval')]),
+    );
+    await work();
+    await Promise.all([manager.createJob('wide', { jobId: 'wide' }), ask('other', ['vote'])]);
+    await waitsIn('wide', 'approval');
+    const words = ['jobs', 'list', '--waits-for', 'value', '--waiting-step', 'approval'];
+    const { stdout } = await promisify(execFile)(process.execPath, [CLI, '-b', url, '--result-backend', url, ...words]);
+    expect(stdout).toMatch(/^wide .* waiting: approval \(value\), part 0 \(call\), part 1 \(call\), \.\.\.\n$/u);
   });
 
   test('has no entry left of a job that has gone on, been paused or been cancelled', async () => {
@@ -156,7 +173,12 @@ describe("a step's result", () => {
 
   beforeEach(async () => {
     app.task('read', JOB, async (task) => {
-      await task.step('load é/?', () => ({ row: 'private é', password: 'hunter2', big: 2n ** 60n }));
+      await task.step('load é/?', () => ({
+        row: 'private é,:',
+        password: 'hunter2',
+        big: 2n ** 60n,
+        raw: Buffer.of(255),
+      }));
       await task.step('get token', () => 'hunter2');
       await task.step('large', () => 'x'.repeat(1_000_000));
       await task.step('nothing', () => undefined);
@@ -172,8 +194,8 @@ describe("a step's result", () => {
   test('is masked and shortened for an admin, while the journal has it', async () => {
     const names = ['load é/?', 'get token', 'large', 'nothing', 'first', 'second', 'unknown'];
     expect(await Promise.all(names.map(async (name) => (await resultOf(name)).body['result']))).toEqual([
-      `{"row":"private é","password":'********',"big":"1152921504606846976"}`,
-      '********',
+      '{"row": "private é,:", "password": "********", "big": "1152921504606846976", "raw": "********"}',
+      '"********"',
       `"${'x'.repeat(1996)}...`,
       null,
       'false',

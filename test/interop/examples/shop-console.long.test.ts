@@ -90,7 +90,7 @@ const REFUNDS = { paid: [1, 'alice'], refused: [2, 'bob'], closed: [29, 'alice']
   test('an admin reads an order, approves its refund, and follows the payment there and back', async () => {
     await logIn('root');
     await operator.open('jobs/paid');
-    await operator.sees('{"article":"Hand grinder"', step('ask'));
+    await operator.sees('{"article": "Hand grinder"', step('ask'));
     await operator.button('More: ask').click();
     await operator.sees('mei.tanaka@example.org', step('ask'));
     await operator.inspect();
@@ -126,7 +126,7 @@ const REFUNDS = { paid: [1, 'alice'], refused: [2, 'bob'], closed: [29, 'alice']
       await operator.inspect();
     });
     await statusIs('failed');
-    await operator.sees(`{"by":"ann","token":'********'}`, step('approval'));
+    await operator.sees('{"by": "ann", "token": "********"}', step('approval'));
     await operator.sees('at refundCard', operator.table('Steps'));
     await operator.inspect();
   });
@@ -136,7 +136,8 @@ const REFUNDS = { paid: [1, 'alice'], refused: [2, 'bob'], closed: [29, 'alice']
     async (user) => {
       await logIn(user);
       await operator.open('jobs/closed');
-      await operator.sees('CardDeclined: order 29: the card has been closed', step('pay'));
+      await operator.sees('It failed in step "pay".');
+      await operator.sees(/^CardDeclined: order 29: the card has been closed$/u, step('pay'));
       await operator.sees('at refundCard', operator.table('Steps'));
       await operator.follow(/^job /u, step('pay'));
       await operator.follow('job closed');

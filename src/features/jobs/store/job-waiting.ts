@@ -5,7 +5,7 @@ import { isObjectNotArray } from '../../../util/values/objects.ts';
 
 /** The waits of a job that no worker is running. */
 export interface JobWaiting {
-  /** The first 100 steps that wait. Empty after a retry or a snooze. */
+  /** The steps that wait. Of more than 100, those for values and times come first, and the rest is left out. Empty after a retry or a snooze. */
   readonly steps: readonly WaitingStep[];
   /** The time at which the job runs again at the latest, in ISO 8601. Null if its waits have no end. */
   readonly until: string | null;

@@ -2,13 +2,13 @@
 import { z } from 'zod';
 import { readChildFailure, readStepResult } from '../../../features/jobs/store/step-outcomes.ts';
 import { FAILURE, REVOKED } from '../../../protocol/states.ts';
-import { jsonText } from '../../../util/values/json-text.ts';
 import { maskedText, STARS } from '../../../util/values/masked-text.ts';
-import { isSecretLabel } from '../../../util/values/secret-names.ts';
+import { isSecretLabel, type SecretNames } from '../../../util/values/secret-names.ts';
 import { errorOf } from '../../job.ts';
 import { principalOf } from '../context.ts';
 import { JobLinksDocument, StepErrorDocument, StepResultDocument } from '../documents.ts';
 import { seesAll } from '../principal.ts';
+import { jsonReplacer } from '../schemas.ts';
 import { operation, type Call, type JobCall } from './operation.ts';
 
 const MAX_RESULT_LENGTH = 2000;
@@ -82,10 +82,20 @@ async function stepError({ manager, id, job, input }: JobCall<StepQuery>): Promi
 async function stepResult({ app, manager, id, input }: Call<StepQuery>): Promise<z.output<typeof StepResultDocument>> {
   const { celeriacHideArguments: isHidden, celeriacSecretNames: secretNames } = app.config;
   const { name } = input;
-  await manager.getJob(id);
   const value = isHidden ? undefined : await readStepResult((await manager.parts()).store, id, name);
-  if (value === undefined) return { job_id: id, name, result: null };
+  if (value === undefined) return { job_id: (await manager.getJob(id)).jobId, name, result: null };
   // The result of a step such as "get token" is the secret itself.
-  const result = isSecretLabel(name, secretNames) ? STARS : maskedText(jsonText(value), MAX_RESULT_LENGTH, secretNames);
-  return { job_id: id, name, result };
+  return { job_id: id, name, result: shownText(isSecretLabel(name, secretNames) ? STARS : value, secretNames) };
+}
+
+/** Returns JSON with a space after each comma and colon, at which a page can break the line. */
+function shownText(value: unknown, secretNames: SecretNames): string {
+  const json = JSON.stringify(value, function (this: Record<string, unknown>, key, item: unknown) {
+    // Bytes can hold anything, in any encoding.
+    return ArrayBuffer.isView(this[key]) ? STARS : jsonReplacer(key, item);
+  });
+  const spaced = json
+    .slice(0, 2 * MAX_RESULT_LENGTH)
+    .replace(/("(?:[^"\\]|\\.)*"?)|[,:]/gu, (sign, text?: string) => text ?? `${sign} `);
+  return maskedText(spaced, MAX_RESULT_LENGTH, secretNames).replaceAll(`'${STARS}'`, `"${STARS}"`);
 }

@@ -187,6 +187,14 @@ function reject(open: OpenWait, reason: unknown): void {
   open.reject(reason);
 }
 
+/** Jobs are found by their listed waits, so a large number of calls must not hide an approval. */
+function listed(all: readonly Wait[]): readonly Wait[] {
+  if (all.length <= MAX_LISTED_WAITS) return all;
+  return ['value', 'sleep', 'call']
+    .flatMap((each) => all.filter(({ kind }) => kind === each))
+    .slice(0, MAX_LISTED_WAITS);
+}
+
 function summarize(all: readonly Wait[], idleMs: number): Waits {
   const earliest = (timeOf: (wait: Wait) => number | null | undefined): number =>
     all.reduce((least, wait) => Math.min(least, timeOf(wait) ?? Infinity), Infinity);
@@ -196,7 +204,7 @@ function summarize(all: readonly Wait[], idleMs: number): Waits {
   );
   const queues = [...new Set(all.flatMap(({ loss }) => loss?.queue ?? []))];
   return {
-    steps: all.slice(0, MAX_LISTED_WAITS).map(({ name, kind, taskId, untilMs: endMs }) => ({
+    steps: listed(all).map(({ name, kind, taskId, untilMs: endMs }) => ({
       name,
       kind,
       ...(taskId !== undefined && { taskId }),
