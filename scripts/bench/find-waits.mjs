@@ -15,7 +15,7 @@ const SLEEPERS = Number(process.argv[2] ?? 100_000);
 const INDEX = 'celeriac:jobs:';
 const WAIT_SETS = ['waits:value', 'step:approval', 'waits:sleep', 'step:nap'].map((name) => INDEX + name);
 const COPY = `
-  for n = 1, ARGV[1] - 1 do
+  for n = tonumber(ARGV[1]), ARGV[1] + 999 do
     local id = redis.sha1hex(n)
     for _, prefix in ipairs({ 'job:meta:', 'celeriac:job:', 'celery-task-meta-' }) do
       redis.call('COPY', prefix .. 'sleeper', prefix .. id)
@@ -48,15 +48,17 @@ try {
   await manager.createJob('sleep', { jobId: 'sleeper' });
   const areSuspended = async () => (await app.broker.command('ZCARD', 'celeriac:parked:celery')) === APPROVALS + 1;
   await until(areSuspended, { what: 'the jobs to wait', milliseconds: 60_000, everyMs: 50 });
-  await backend.eval(COPY, 0, SLEEPERS, Date.now());
+  const nowMs = Date.now();
+  for (let n = 0; n < SLEEPERS; n += 1000) await backend.eval(COPY, 0, n, nowMs);
 
-  await measure('a list that checks the index', { waitsFor: 'value' });
-  await measure('the next list, by kind', { waitsFor: 'value' });
-  await measure('the next list, by name', { waitingStep: 'approval' });
-  await backend.del(...WAIT_SETS, `${INDEX}has-waits`);
-  await measure('a list that builds the index', { waitsFor: 'value' });
   const sizes = await Promise.all(WAIT_SETS.map((set) => backend.memory('USAGE', set, 'SAMPLES', 0)));
   console.log(`the index takes ${Math.round(sizes.reduce((sum, size) => sum + size, 0) / SLEEPERS)} bytes a job`);
+  for (const which of ['first', 'next']) {
+    await measure(`the ${which} list by kind`, { waitsFor: 'value' });
+    await measure(`the ${which} list by name`, { waitingStep: 'approval' });
+  }
+  await backend.del(...WAIT_SETS, `${INDEX}scanned:waits:value`);
+  await measure('the first list of jobs that are not indexed', { waitsFor: 'value' });
   await worker.stop();
 } finally {
   await manager.close();

@@ -97,7 +97,7 @@ export class JobList {
     let behind = startOf(query);
     checkWaitKind(query);
     if (query.cursor == null) await repair.requestScan();
-    if (query.cursor == null && isByWait(query)) await this.#waits.complete().catch(ignoreRefusal);
+    if (query.cursor == null) await this.#waits.complete(query).catch(ignoreRefusal);
     if (query.status !== undefined) await repair.refreshUnfinished().catch(ignoreRefusal);
     const sets = await this.#sets(query);
     const lowest = query.since?.getTime() ?? MIN_DATE_MS;
@@ -196,14 +196,9 @@ function matches(job: Job, { status, jobType, userId, taskName, isRestarted }: J
   );
 }
 
-function isByWait({ waitsFor, waitingStep }: JobQuery): boolean {
-  return waitsFor !== undefined || waitingStep !== undefined;
-}
-
-function matchesWait({ waiting }: Job, query: JobQuery): boolean {
-  const isMatch = ({ kind, name }: WaitingStep): boolean =>
-    (query.waitsFor ?? kind) === kind && (query.waitingStep ?? name) === name;
-  return !isByWait(query) || waiting?.steps.some(isMatch) === true;
+function matchesWait({ waiting }: Job, { waitsFor, waitingStep }: JobQuery): boolean {
+  if (waitsFor === undefined && waitingStep === undefined) return true;
+  return (waiting?.steps ?? []).some(({ kind, name }) => (waitsFor ?? kind) === kind && (waitingStep ?? name) === name);
 }
 
 function checkWaitKind({ waitsFor }: JobQuery): void {

@@ -110,19 +110,22 @@ describe('a list by waits', () => {
   test('is right although a worker that does not know the index has changed the waits', async () => {
     await work();
     await Promise.all([ask('a', ['old']), ask('b', ['old']), ask('c', ['expired'])]);
-    const waiting = { steps: [{ name: 'new', kind: 'sleep', until: null }], until: null };
+    const name = 'new "é"';
+    const waiting = { steps: [{ name, kind: 'sleep', until: null }], until: null };
     await app.broker.command('HSET', keys.record('a'), 'waiting', JSON.stringify(waiting));
     await app.broker.command('HSET', keys.record('b'), 'waiting', '{"steps": [damaged');
     expect(await listed({ waitsFor: 'sleep' })).toEqual(['a']);
+    await app.broker.command('DEL', keys.index('step', name));
+    expect(await listed({ waitingStep: name })).toEqual(['a']);
     expect(await listed({ waitsFor: 'value', waitingStep: 'old' })).toEqual([]);
-    expect(await waitSets()).toEqual(['step:expired', 'step:new', 'waits:sleep', 'waits:value']);
+    expect(await waitSets()).toEqual(['step:expired', `step:${name}`, 'waits:sleep', 'waits:value']);
 
     const { store, backend } = await manager.parts();
     await app.broker.command('DEL', keys.meta('c'), keys.record('c'), backend.metas.key('c'));
     for (const set of [keys.index('step', 'expired'), keys.index('waits', 'value')])
       await app.broker.command('ZADD', set, 'XX', 1, 'c');
     await pruneIndex(store, backend);
-    expect(await waitSets()).toEqual(['step:new', 'waits:sleep']);
+    expect(await waitSets()).toEqual([`step:${name}`, 'waits:sleep']);
   });
 });
 

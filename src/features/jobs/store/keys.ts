@@ -125,12 +125,12 @@ export class JobKeys {
    *
    * - `stopping`: set of the jobs that were canceled but may still be running.
    * - `has-tasks`: marker that the per-task sets are complete. Older releases do not write those sets.
-   * - `has-waits`: marker that a list has recently completed the sets of waits.
+   * - `scanned`: marker that a list has recently completed one set of waits.
    * - `pruned`: marker that a worker has recently removed expired jobs.
    * - `results-kept`: marker that a worker has recently renewed the results that paused jobs wait for.
    */
-  index(by: 'all' | 'stopping' | 'has-tasks' | 'has-waits' | 'pruned' | 'results-kept'): string;
-  index(by: 'status' | 'type' | 'user' | 'task' | 'waits' | 'step', value: string): string;
+  index(by: 'all' | 'stopping' | 'has-tasks' | 'pruned' | 'results-kept'): string;
+  index(by: 'status' | 'type' | 'user' | 'task' | 'waits' | 'step' | 'scanned', value: string): string;
   index(by: string, value?: string): string {
     return this.#own(`jobs:${value === undefined ? by : `${by}:${value}`}`);
   }

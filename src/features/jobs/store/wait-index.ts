@@ -14,14 +14,17 @@ export interface WaitFilter {
 }
 
 /** Jobs per call. The script blocks Redis for a few milliseconds. */
-const SCAN_COUNT = 500;
-/** After a scan, the next one waits this long for each job. Scans then take less than 1% of Redis' time. */
+const SCAN_COUNT = 1000;
+/** After a scan, the next one for that set waits this long for each job. They then take less than 1% of Redis' time. */
 const PAUSE_MS_PER_JOB = 1;
 
 const ADD_WAITS = defineScript({
   file: 'features/jobs/store/lua/job-add-waits.lua',
-  call: (keys: JobKeys, cursor: string) => ({ keys: [keys.indexPrefix, keys.record('')], args: [cursor, SCAN_COUNT] }),
-  reply: reply.record({ cursor: reply.text, count: reply.integer }),
+  call: (keys: JobKeys, set: string, rank: number, text: string) => ({
+    keys: [keys.indexPrefix, keys.record(''), set],
+    args: [rank, SCAN_COUNT, text],
+  }),
+  reply: reply.ignored,
 });
 
 const DROP_WAITS = defineScript({
@@ -36,7 +39,6 @@ const DROP_WAITS = defineScript({
 export class WaitIndex {
   readonly #redis: RedisPort;
   readonly #keys: JobKeys;
-  #completing: Promise<void> | undefined;
 
   constructor({ redis, keys }: { readonly redis: RedisPort; readonly keys: JobKeys }) {
     this.#redis = redis;
@@ -50,9 +52,10 @@ export class WaitIndex {
     ];
   }
 
-  /** Adds the suspended jobs that are missing, unless any process has done so recently. */
-  complete(): Promise<void> {
-    return (this.#completing ??= this.#scan().finally(() => (this.#completing = undefined)));
+  /** Adds the suspended jobs that match a filter but are not indexed, unless any process has recently done so. */
+  async complete({ waitsFor: kind, waitingStep: name }: WaitFilter): Promise<void> {
+    if (name !== undefined) await this.#scan('step', name, `"name":${JSON.stringify(name)}`);
+    else if (kind !== undefined) await this.#scan('waits', kind, `"kind":"${kind}"`);
   }
 
   /** Removes jobs from the sets of a filter, except where their records say that they belong. */
@@ -61,16 +64,13 @@ export class WaitIndex {
     if (sets.length > 0 && ids.length > 0) await DROP_WAITS.run(this.#redis, this.#keys, sets, ids);
   }
 
-  async #scan(): Promise<void> {
-    const marker = this.#keys.index('has-waits');
+  async #scan(by: 'waits' | 'step', value: string, text: string): Promise<void> {
+    const keys = this.#keys;
+    const marker = keys.index('scanned', `${by}:${value}`);
     if ((await this.#redis.command('EXISTS', marker)) === 1) return;
-    let cursor = '0';
-    let jobs = 0;
-    do {
-      const page = await ADD_WAITS.run(this.#redis, this.#keys, cursor);
-      cursor = page.cursor;
-      jobs += page.count;
-    } while (cursor !== '0');
+    const jobs = Number(await this.#redis.command('ZCARD', keys.index('status', 'running')));
+    for (let rank = jobs; rank > 0; rank -= SCAN_COUNT)
+      await ADD_WAITS.run(this.#redis, keys, keys.index(by, value), rank, text);
     if (jobs > 0) await this.#redis.command('SET', marker, '1', 'PX', jobs * PAUSE_MS_PER_JOB);
   }
 }
