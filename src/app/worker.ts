@@ -49,6 +49,7 @@ export function composeWorker(parts: Parts): Composition {
       (request) => core.checkBeforeStart(request),
       (request) => jobs.isNotRetried(request),
       (request) => jobs.mayStart(request),
+      (request) => jobs.waits.checkSteps(request),
       (request) => core.checkCrashLimit(request),
       (request) => !admission.isLimited(request) || planMapSlice(request, parts),
       (request) => admission.unique?.begin(request) ?? true,

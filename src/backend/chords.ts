@@ -75,6 +75,8 @@ export interface Chords {
    */
   hold(groupId: string, token: string): Promise<boolean>;
   end(groupId: string, token: string, how: ChordEnd): Promise<void>;
+  /** Returns the Redis keys that an unfinished chord needs, if they expire. @internal */
+  keysOf?(groupId: string): string[];
 }
 
 /**

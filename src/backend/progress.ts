@@ -17,6 +17,8 @@ export interface ProgressAddress {
   readonly key: string;
   readonly hash: string;
   readonly call: string;
+  /** While this key exists without a TTL, a write gives the progress none. */
+  readonly keptWith?: string;
   /** Moves the call to the front first. Only the first access of a run does, so that two runs do not trade places at each write. */
   readonly takesFront?: boolean;
   /** The reply to a read or write tells whether one of these keys exists. */

@@ -72,11 +72,15 @@ export class JobFinalizer {
     await closeJob(store, id, { status, startedAt: null, completedAt: completedAt ?? nowIso() });
   }
 
-  async #finalize(id: string, end: IdleJobOutcome): Promise<void> {
-    const { app, store, backend } = this.#ports;
+  readonly follow: IdleJobPorts['follow'] = (task, exception, state) => {
+    const { app, backend } = this.#ports;
     const ports = { app, backend, logger: app.logger, runtime: localRuntime(app, FEATURES) };
-    const follow: IdleJobPorts['follow'] = (task, exception, state) => followCancelled(task, exception, ports, state);
-    await finishIdleJob({ store, backend, follow }, id, await store.messageIfValid(id), end);
+    return followCancelled(task, exception, ports, state);
+  };
+
+  async #finalize(id: string, end: IdleJobOutcome): Promise<void> {
+    const { store, backend } = this.#ports;
+    await finishIdleJob({ store, backend, follow: this.follow }, id, await store.messageIfValid(id), end);
   }
 }
 

@@ -16,6 +16,7 @@ import type { ApplyOptions, Task } from '../client/task.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { JobConflictError, JobNotFoundError } from '../errors.ts';
 import { readCheckpoint, savedAtOf } from '../features/jobs/store/checkpoint-format.ts';
+import { lastSuccessor } from '../features/jobs/store/current-job.ts';
 import { CANCELLED, closeJob } from '../features/jobs/store/ending.ts';
 import { jobsRedis } from '../features/jobs/store/jobs-redis.ts';
 import { jobKeysAt } from '../features/jobs/store/keys.ts';
@@ -23,6 +24,8 @@ import { forgetJob } from '../features/jobs/store/forget.ts';
 import { FINAL_STATUSES, PAUSED, readStatus } from '../features/jobs/store/status.ts';
 import { canvasWarnings } from '../features/jobs/store/succession.ts';
 import { JobStore, nowIso, type StoredJob } from '../features/jobs/store/store.ts';
+import { serveUnattended } from '../features/jobs/store/unattended.ts';
+import { Upkeep } from '../features/jobs/store/upkeep.ts';
 import { loads } from '../protocol/serializers/json.ts';
 import { REVOKED } from '../protocol/states.ts';
 import type { RedisPort } from '../redis/base/port.ts';
@@ -169,10 +172,10 @@ export class JobManager {
 
   /**
    * Pauses a job. A running job stops at its next pause point, and a waiting job does not start. The job stays paused
-   * until it is resumed, restarted or canceled.
+   * until it is resumed, restarted or canceled. If the job was resumed, this pauses and returns the job that continues it.
    *
    * @throws JobNotFoundError if the job does not exist.
-   * @throws JobConflictError if the job has finished or was resumed under another id.
+   * @throws JobConflictError if the job has finished.
    */
   async pauseJob(id: string): Promise<Job> {
     return this.#change(`pause job ${id}`, () => this.#pause(id));
@@ -181,16 +184,24 @@ export class JobManager {
   async #pause(id: string): Promise<Job> {
     const { store } = await this.#open();
     const job = await this.getJob(id);
-    if (isFinishedOrResumed(job)) throw conflict(job, 'paused');
+    if (isFinishedOrResumed(job)) return this.#pauseSuccessor(job);
     await store.setPause(id, job.taskName ?? '');
     // A worker shelves a suspended job only when its message comes back.
     await wakeJob(suspendedMessagesOf(this.app), (await store.readOne(id)).record?.waiting);
     // The job may have finished or been resumed between the check above and setting the pause flag. Read it again, and
-    // in that case remove the flag and report a conflict.
+    // in that case remove the flag.
     const after = await this.#reindex(id);
     if (!isFinishedOrResumed(after)) return after;
     await store.delete(store.keys.pause(id));
-    throw conflict(after, 'paused');
+    return this.#pauseSuccessor(after);
+  }
+
+  async #pauseSuccessor(job: Job): Promise<Job> {
+    const { store } = await this.#open();
+    const { last } = await lastSuccessor(store, await store.readOne(job.jobId));
+    const next = last.id === job.jobId ? null : await this.findJob(last.id);
+    if (next === null || isFinishedOrResumed(next)) throw conflict(job, 'paused');
+    return this.#pause(next.jobId);
   }
 
   /**
@@ -229,7 +240,8 @@ export class JobManager {
   }
 
   /**
-   * Cancels a job and the calls for which its steps wait, and deletes its checkpoint. The status of a finished job does not change.
+   * Cancels a job and the calls for which its steps wait, and deletes its checkpoint. The status of a finished job does not
+   * change. If a failed job was resumed, this cancels and returns the job that continues it.
    *
    * @throws JobNotFoundError if the job does not exist.
    */
@@ -241,8 +253,7 @@ export class JobManager {
     const { store, backend, finalizer } = await this.#open();
     const job = await this.getJob(id);
     if (FINAL_STATUSES.has(job.status) && !isCancelIncomplete(job, await store.readOne(id))) {
-      if (job.status === 'failed') await store.revokeChildren(id).then(() => store.forgetProgress(id));
-      return job;
+      return job.status === 'failed' ? this.#cancelFailed(job) : job;
     }
     await store.cancel(id);
     // Read the job again now that it is marked as canceled in Redis. That mark blocks any further pause or resume, so
@@ -276,6 +287,20 @@ export class JobManager {
       await store.revokeChildren(id);
     }
     return this.#reindex(id);
+  }
+
+  async #cancelFailed(job: Job): Promise<Job> {
+    const { store } = await this.#open();
+    const { jobId: id } = job;
+    // The children of a resumed job belong to its successor, which must be stopped first.
+    if (job.resumedAs === null) await store.revokeChildren(id);
+    await store.forgetProgress(id);
+    const { last } = await lastSuccessor(store, await store.readOne(id));
+    if (last.id === id) return job;
+    if ((await this.findJob(last.id)) !== null) return this.#cancel(last.id);
+    // A successor has its progress before it exists, and the mark keeps it from starting. Without any, it has expired.
+    if (await store.hasProgress(last.id)) await store.cancel(last.id).then(() => store.revokeChildren(last.id));
+    return job;
   }
 
   /**
@@ -437,7 +462,16 @@ export class JobManager {
     });
     const finalizer = new JobFinalizer({ app, store, backend });
     const sender = new JobSender(app, store);
+    const shared = {
+      store,
+      backend,
+      broker: app.broker,
+      config: app.config,
+      logger: app.logger,
+      follow: finalizer.follow,
+    };
     const repair = new Repair({
+      upkeep: (signal) => Promise.all([new Upkeep(shared).run(signal), serveUnattended(shared, signal)]),
       store,
       reader,
       finalizer,

@@ -9,7 +9,10 @@ import { CommandBudget, PACES } from './command-budget.ts';
 import { IndexWalk, type IndexWalkPorts } from './index-walk.ts';
 import { UnfinishedJobs, type UnfinishedPorts } from './unfinished.ts';
 
-export type RepairPorts = IndexWalkPorts & UnfinishedPorts;
+export interface RepairPorts extends IndexWalkPorts, UnfinishedPorts {
+  /** The work that managers share with workers. It runs until the signal is aborted, and never rejects. */
+  readonly upkeep?: (signal: AbortSignal) => Promise<unknown>;
+}
 
 const CHECK_INTERVAL_MS = 1000;
 const IDLE_CHECK_INTERVAL_MS = 2000;
@@ -23,6 +26,7 @@ export class Repair {
   readonly #unfinished: UnfinishedJobs;
   readonly #index: IndexWalk;
   readonly #logger: Logger;
+  readonly #upkeep: RepairPorts['upkeep'];
   readonly #scanBudget = new CommandBudget();
   readonly #pruningBudget = new CommandBudget();
   /** The kinds of work whose last attempt has failed. */
@@ -36,6 +40,7 @@ export class Repair {
     this.#unfinished = new UnfinishedJobs(ports);
     this.#index = new IndexWalk(ports);
     this.#logger = ports.logger;
+    this.#upkeep = ports.upkeep;
   }
 
   start(): void {
@@ -43,6 +48,7 @@ export class Repair {
     const stopping = new AbortController();
     this.#stopping = stopping;
     this.#running = Promise.all([
+      this.#upkeep?.(stopping.signal),
       this.#repeat(stopping.signal, async () => {
         if (!(await this.#unfinished.hasAny())) return IDLE_CHECK_INTERVAL_MS;
         await this.refreshUnfinished();

@@ -4,14 +4,14 @@
  */
 import { randomUUID } from 'node:crypto';
 
-const MARK = '-8ca1-';
+export const CHILD_MARK = '-8ca1-';
 const MARK_AT = 13;
 
 export function newChildId(): string {
   const id = randomUUID();
-  return id.slice(0, MARK_AT) + MARK + id.slice(MARK_AT + MARK.length);
+  return id.slice(0, MARK_AT) + CHILD_MARK + id.slice(MARK_AT + CHILD_MARK.length);
 }
 
 export function isChildId(id: string): boolean {
-  return id.length === 36 && id.startsWith(MARK, MARK_AT);
+  return id.length === 36 && id.startsWith(CHILD_MARK, MARK_AT);
 }

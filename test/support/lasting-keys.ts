@@ -18,6 +18,7 @@ const LASTING_KEYS = {
     'celery-taskset-meta-*': 'ttl',
     'celeriac:awaited-sweep:*': 'ttl',
     'celeriac:expiry': 'listed',
+    'celeriac:unattended': 'bounded',
     'celeriac:sent:*': 'ttl',
     'celeriac:python-tasks:*': 'listed',
     'celeriac:tasks:*': 'listed',
@@ -46,7 +47,13 @@ const LASTING_KEYS = {
   'dead letters': { 'celeriac:quarantine': 'bounded', 'celeriac:quarantine-trimmed': 'bounded' },
   debounce: { 'celeriac:debounce:*': 'listed', 'celeriac:debounced': 'listed' },
   history: { 'celeriac:history:*': 'ttl', 'celeriac:rerun-sent:*': 'ttl' },
-  jobs: { 'job:*': 'ttl', 'checkpoint:*': 'ttl', 'celeriac:job:*': 'ttl', 'celeriac:jobs:*': 'bounded' },
+  jobs: {
+    'job:*': 'ttl',
+    'checkpoint:*': 'ttl',
+    'celeriac:job:*': 'ttl',
+    'celeriac:jobs:*': 'bounded',
+    'celeriac:broker-id': 'ttl',
+  },
   limits: { 'celeriac:limits': 'bounded', 'celeriac:position': 'ttl', 'celeriac:rate:*': 'ttl' },
   'unique tasks': { 'celeriac:position': 'ttl', 'celeriac:unique:*': 'ttl' },
   // A call waited for its unique key, and was then purged, replaced by a debounced call or taken by a Python worker.

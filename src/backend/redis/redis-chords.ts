@@ -53,6 +53,11 @@ export class RedisChords implements Chords {
     });
   }
 
+  keysOf(groupId: string): string[] {
+    const [parts, added, size, counted, _lock, header, _formerLock, ids] = this.#options.keys.chord(groupId);
+    return [parts, added, size, counted, header, ids] as string[];
+  }
+
   async setSize(groupId: string, size: number): Promise<void> {
     const { redis, keys, retryContext, expiresSeconds } = this.#options;
     await withRetries('chord size not stored', retryContext, () =>

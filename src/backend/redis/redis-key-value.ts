@@ -50,13 +50,13 @@ export class RedisKeyValue implements KeyValue {
   }
 
   progress(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress> {
-    const { key, hash } = address;
+    const { key, hash, keptWith = hash } = address;
     const unless = action.kind === 'write' ? action.unless : undefined;
     const flags = unless ?? address.flags ?? [];
     return this.#run(
       `${key} not ${action.kind === 'read' || action.kind === 'pick' ? 'read' : 'written'}`,
       (fullKey) => {
-        const applying = PROGRESS.run(this.#outbox, [key, hash, ...flags].map(fullKey), address, action);
+        const applying = PROGRESS.run(this.#outbox, [key, hash, keptWith, ...flags].map(fullKey), address, action);
         // A handler need not await its checkpoint, and may keep the tick from ending.
         if (action.kind === 'write' && !action.keepsCheckpoint) this.#outbox.flush();
         return unless ? applying.then((stored) => ({ ...stored, isPrevented: stored.isFlagged === true })) : applying;

@@ -218,6 +218,16 @@ export class BrokerKeys {
     return this.#own(`woken:${field}`);
   }
 
+  /** Expiring string by which a job's record names this broker. */
+  get brokerId(): string {
+    return this.#own('broker-id');
+  }
+
+  /** Set of the queues in which suspended messages have stayed parked when the last celeriac worker left. */
+  get unattended(): string {
+    return this.#own('unattended');
+  }
+
   /** The prefix of celeriac's own keys. */
   get own(): string {
     return this.#own('');

@@ -33,7 +33,7 @@ export async function requeueAbandoned({ redis, settings, ...options }: Abandone
   const members = new Set(registered.map(({ instance }) => instance));
   const undecided = new Set(registered.flatMap(({ liveness, queues }) => (liveness === 'unknown' ? queues : [])));
   const requeue = async (place: 'parked' | 'limited', queue: string): Promise<number> =>
-    undecided.has(queue) ? 0 : await places.requeue(place, queue);
+    undecided.has(queue) ? 0 : await places.requeue(place, queue, '', 'go');
   const requeueParked = (queue: string): Promise<number> => requeue('parked', queue);
   const recovery = new Recovery({ redis, keys, entries, instance: '', requeueParked, ...options });
   let messages = 0;

@@ -12,7 +12,7 @@ import { repeatable } from '../base/once.ts';
 import { readWaitLists } from '../holding/wait-list-reader.ts';
 import { COUNT_OTHER_CONSUMERS } from '../holding/scripts.ts';
 import { countAll, countQueues, type QueueCounts } from './count.ts';
-import { requeueDeferred } from './requeue-deferred.ts';
+import { requeueDeferred, requeueFields } from './requeue-deferred.ts';
 import { readMembers, type Member } from './members.ts';
 import {
   readMessage,
@@ -119,12 +119,23 @@ export class Places {
    */
   async find(taskIds: Iterable<string>, options: Omit<SearchOptions, 'containing'>): Promise<FindResult> {
     const wanted = new Set(taskIds);
-    // For up to 100 ids, Redis filters the messages with one substring search per id. For more, that is slower than
-    // fetching all messages and comparing their ids below.
-    const search = this.scan(wanted.size > 100 ? options : { ...options, containing: [...wanted].map(literalPartOf) });
+    const search = this.#scanFor(wanted, options);
     const found: Found[] = [];
     for await (const message of search) if (message.taskId !== null && wanted.has(message.taskId)) found.push(message);
     return { found, gaveUp: search.gaveUp };
+  }
+
+  /** Like `find`, for more messages than fit into memory. */
+  async *withIds(taskIds: Iterable<string>, options: Omit<SearchOptions, 'containing'>): AsyncGenerator<Found> {
+    const wanted = new Set(taskIds);
+    for await (const message of this.#scanFor(wanted, options))
+      if (message.taskId !== null && wanted.has(message.taskId)) yield message;
+  }
+
+  #scanFor(ids: ReadonlySet<string>, options: SearchOptions): Search {
+    // For up to 100 ids, Redis filters the messages with one substring search per id. For more, that is slower than
+    // fetching all messages and comparing their ids.
+    return this.scan(ids.size > 100 ? options : { ...options, containing: [...ids].map(literalPartOf) });
   }
 
   /**
@@ -167,12 +178,39 @@ export class Places {
   }
 
   /**
-   * Moves all of a queue's messages that wait for an ETA (`parked`) or a limit (`limited`) to the front of its lists.
+   * Moves a queue's messages that wait for an ETA (`parked`) or a limit (`limited`) to the front of its lists.
    * Does nothing if a live celeriac worker other than `instance` consumes the queue. Returns the number requeued.
+   *
+   * @param suspended - whether the parked messages of suspended tasks go too
    */
-  async requeue(place: DeferredPlace, queue: string, instance = ''): Promise<number> {
+  async requeue(
+    place: DeferredPlace,
+    queue: string,
+    instance = '',
+    suspended: 'stay' | 'go' = 'stay',
+  ): Promise<number> {
     if ((await COUNT_OTHER_CONSUMERS.run(this.#redis, this.#settings.keys, queue, instance)) > 0) return 0;
-    return requeueDeferred(this.#redis, this.#settings, { place, queue });
+    return requeueDeferred(this.#redis, this.#settings, { place, queue }, suspended);
+  }
+
+  /** Moves these parked messages to the front of their lists, in this order. */
+  async requeueParked(queue: string, fields: readonly string[]): Promise<void> {
+    for (let end = fields.length; end > 0; end -= CHUNK) {
+      const chunk = fields.slice(Math.max(0, end - CHUNK), end).toReversed();
+      await requeueFields(this.#redis, this.#settings, { place: 'parked', queue }, chunk);
+    }
+  }
+
+  /** Returns the queues in which `requeue` has left suspended messages, and that still have no celeriac worker. */
+  async unattendedQueues(): Promise<string[]> {
+    const { keys } = this.#settings;
+    const queues: string[] = [];
+    for (const queue of (await this.#redis.command('SMEMBERS', keys.unattended)) as string[]) {
+      if ((await this.#redis.command('EXISTS', keys.parked(queue))) === 0)
+        await this.#redis.command('SREM', keys.unattended, queue);
+      else if ((await COUNT_OTHER_CONSUMERS.run(this.#redis, keys, queue, '')) === 0) queues.push(queue);
+    }
+    return queues;
   }
 
   /**

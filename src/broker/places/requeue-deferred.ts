@@ -3,60 +3,94 @@
  * fetch such messages, so this lets Python workers run them when the queue has no celeriac worker left.
  */
 import { markRedelivered } from '../../protocol/redelivery.ts';
+import { waitsOf } from '../../protocol/waits.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import { commandEvenIfFull } from '../../redis/memory/forced-writes.ts';
 import { repeatable } from '../base/once.ts';
 import { EntryReader, unmarked } from '../holding/entries.ts';
 import { readWaitLists } from '../holding/wait-list-reader.ts';
 import { DROP_WAIT_LISTS, REQUEUE } from '../holding/scripts.ts';
 import { Bindings } from '../routing/bindings.ts';
-import { deferredKey, type PlaceSettings } from './place.ts';
+import { deferredKey, readMessage, type PlaceSettings } from './place.ts';
 import type { Origin } from './scripts.ts';
 
 const CHUNK = 500;
 
 /**
  * Requeues the messages that wait for an ETA or a limit, in the order in which they were waiting.
+ *
+ * @param suspended - whether parked messages of suspended tasks go too. A Python worker would run them from the start
  * @returns the number requeued
  */
 export async function requeueDeferred(
   redis: RedisPort,
-  { keys, prioritySteps }: PlaceSettings,
-  { place, queue }: Origin,
+  settings: PlaceSettings,
+  origin: Origin,
+  suspended: 'stay' | 'go',
 ): Promise<number> {
-  const owner = deferredKey(keys, place, queue);
-  const entries = new EntryReader(redis, keys, new Bindings(redis, keys), prioritySteps);
-  const rewrite = place === 'parked' ? markRedelivered : unmarked;
+  const { keys } = settings;
+  const { place, queue } = origin;
   let returned = 0;
-
-  const requeue = async (fields: readonly string[]): Promise<void> => {
-    for (let remaining = fields; remaining.length > 0;) {
-      const { restorable, missing, unrestorable, rest } = await entries.read(remaining, rewrite);
-      remaining = rest;
-      const messages = restorable.map(({ field, lists, message, entry }) => ({
-        field,
-        list: lists[0] ?? keys.list(queue, 0),
-        message,
-        // A task may be rescheduled or replaced meanwhile. The loop below then finds it again.
-        expected: entry,
-      }));
-      returned += (await REQUEUE.run(redis, repeatable(keys), keys, { owner, to: 'front', messages })).count;
-      // Remove the missing and invalid ones from `owner`, or the loop below would find them forever. Invalid ones stay in
-      // `unacked`, and the sweep makes dead letters of them. Do not remove the whole chunk: a worker that has just
-      // started may already have fetched a requeued message and added it to the set again.
-      const leftover = [...missing, ...unrestorable.map(({ field }) => field)];
-      if (leftover.length > 0) await redis.command('ZREM', owner, ...leftover);
-    }
+  let stayed = 0;
+  const stays = (message: Buffer): boolean => {
+    const envelope = place === 'parked' && suspended === 'stay' ? readMessage(message.toString())?.envelope : undefined;
+    const isSuspended = envelope !== undefined && waitsOf(envelope) !== null;
+    stayed += Number(isSuspended);
+    return isSuspended;
   };
 
   // Each message is pushed to the front of the queue, so go from the last waiting message to the first to preserve
   // their order. For messages that wait for a limit, that order is stored in the limits' wait lists. The loop below
   // requeues everything else by descending score.
-  if (place === 'limited') for await (const fields of readWaitLists(redis, keys, queue, 'last')) await requeue(fields);
+  if (place === 'limited')
+    for await (const fields of readWaitLists(redis, keys, queue, 'last'))
+      returned += await requeueFields(redis, settings, origin, fields);
   for (;;) {
-    const fields = (await redis.command('ZREVRANGE', owner, 0, CHUNK - 1)) as string[];
+    const from = stayed;
+    const fields = (await redis.command(
+      'ZREVRANGE',
+      deferredKey(keys, place, queue),
+      from,
+      from + CHUNK - 1,
+    )) as string[];
     if (fields.length === 0) break;
-    await requeue(fields);
+    returned += await requeueFields(redis, settings, origin, fields, stays);
+    // Not at the end, because reading many messages may outlast a shutdown.
+    if (from === 0 && stayed > 0) await commandEvenIfFull(redis, 'SADD', keys.unattended, queue);
   }
   for (let hasMore = place === 'limited'; hasMore;) hasMore = await DROP_WAIT_LISTS.run(redis, keys, queue);
+  return returned;
+}
+
+/** Requeues these of a queue's waiting messages. @returns the number requeued */
+export async function requeueFields(
+  redis: RedisPort,
+  { keys, prioritySteps }: PlaceSettings,
+  { place, queue }: Origin,
+  fields: readonly string[],
+  stays: (message: Buffer) => boolean = () => false,
+): Promise<number> {
+  const owner = deferredKey(keys, place, queue);
+  const entries = new EntryReader(redis, keys, new Bindings(redis, keys), prioritySteps);
+  let returned = 0;
+  for (let remaining = fields; remaining.length > 0;) {
+    const report = await entries.read(remaining, place === 'parked' ? markRedelivered : unmarked);
+    remaining = report.rest;
+    const messages = report.restorable
+      .filter(({ message }) => !stays(message))
+      .map(({ field, lists, message, entry }) => ({
+        field,
+        list: lists[0] ?? keys.list(queue, 0),
+        message,
+        // A task may be rescheduled or replaced meanwhile. The caller then finds it again.
+        expected: entry,
+      }));
+    returned += (await REQUEUE.run(redis, repeatable(keys), keys, { owner, to: 'front', messages })).count;
+    // Remove the missing and invalid ones from `owner`, or the caller would find them forever. Invalid ones stay in
+    // `unacked`, and the sweep makes dead letters of them. Do not remove the whole chunk: a worker that has just
+    // started may already have fetched a requeued message and added it to the set again.
+    const leftover = [...report.missing, ...report.unrestorable.map(({ field }) => field)];
+    if (leftover.length > 0) await redis.command('ZREM', owner, ...leftover);
+  }
   return returned;
 }

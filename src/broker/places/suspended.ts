@@ -4,6 +4,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import { readMessage, type Message } from './place.ts';
 
 const CHUNK = 500;
 
@@ -23,6 +24,15 @@ const SCAN_AWAITED = defineScript({
     args: [cursor, CHUNK],
   }),
   reply: reply.record({ cursor: reply.text, found: reply.rows({ field: reply.text, ids: reply.text }) }),
+});
+
+const POSTPONE_DUE = defineScript({
+  file: 'broker/places/lua/postpone-due.lua',
+  call: (keys: BrokerKeys, queue: string, count: number, delaySeconds: number) => ({
+    keys: [keys.unacked, keys.unackedIndex, keys.parked(queue)],
+    args: [count, delaySeconds],
+  }),
+  reply: reply.rows({ field: reply.text, entry: reply.text }),
 });
 
 export class SuspendedMessages {
@@ -49,6 +59,16 @@ export class SuspendedMessages {
   async wakeByField(field: string): Promise<void> {
     const entry = (await this.#redis.command('HGET', this.#keys.unacked, field)) as string | null;
     if (entry !== null) await this.wake(unwrapEntry(entry).queue, [field]);
+  }
+
+  /** Makes up to `count` due messages due after the delay instead, and returns them without their bodies. */
+  async postponeDue(
+    queue: string,
+    count: number,
+    delaySeconds: number,
+  ): Promise<{ readonly field: string; readonly message: Message | null }[]> {
+    const due = await POSTPONE_DUE.run(this.#redis, this.#keys, queue, count, delaySeconds);
+    return due.map(({ field, entry }) => ({ field, message: readMessage(unwrapEntry(entry).raw) }));
   }
 
   /** Yields pages of a queue's parked messages that await other tasks. */

@@ -85,7 +85,10 @@ export function evictionWarning(
   holds: 'tasks' | 'results' = 'tasks',
 ): string | undefined {
   if (policy === null) return undefined;
-  const lost = holds === 'tasks' && policy.startsWith('allkeys') ? 'waiting tasks' : 'results and unfinished chords';
+  const lost =
+    holds === 'tasks' && policy.startsWith('allkeys')
+      ? 'waiting tasks and jobs'
+      : 'results and unfinished chords that tasks and jobs wait for';
   return `Redis may evict ${lost} when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`;
 }
 

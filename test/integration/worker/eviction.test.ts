@@ -86,7 +86,7 @@ describe.each(['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'
       await start(app, hostname);
     }
     expect(lines).toContain(
-      `WARNING Redis may evict results and unfinished chords when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`,
+      `WARNING Redis may evict results and unfinished chords that tasks and jobs wait for when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`,
     );
     const client = appOf([]);
     await (await client.sendTask('held', { args: ['first'], taskId: 'first' })).get({ timeout: 60 });
@@ -128,7 +128,7 @@ describe.each(['volatile-lru', 'volatile-lfu', 'volatile-random', 'volatile-ttl'
 
 describe('a Redis with an allkeys eviction policy', () => {
   const warningOf = (policy: string): string =>
-    `Redis may evict waiting tasks when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`;
+    `Redis may evict waiting tasks and jobs when its memory is full (maxmemory-policy ${policy}): set maxmemory-policy to noeviction`;
   const evict = async (policy: string): Promise<void> => {
     await admin.command('CONFIG', 'SET', 'maxmemory-policy', policy);
     await admin.command('CONFIG', 'SET', 'maxmemory', '1gb');

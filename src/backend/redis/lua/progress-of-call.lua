@@ -38,9 +38,9 @@ local function keep_progress(key, hash, seconds)
   redis.call('EXPIRE', hash, seconds)
 end
 
--- The keys of a paused job have no TTL, and must not get one.
+-- The keys of an unfinished job have no TTL, and must not get one.
 local function extend_progress(key, hash, seconds)
-  if redis.call('TTL', key) ~= -1 then keep_progress(key, hash, seconds) end
+  if redis.call('TTL', key) ~= -1 and redis.call('TTL', hash) ~= -1 then keep_progress(key, hash, seconds) end
 end
 
 local function clear_progress(key, hash, prefix)

@@ -1,6 +1,6 @@
 -- Reads or changes the progress of one call (backend/progress.ts). progress-of-call.lua has the layout.
 --
--- KEYS   1 checkpoint, 2 hash, 3... the flags
+-- KEYS   1 checkpoint, 2 hash, 3 the key whose lack of a TTL they share, or else the hash again, 4... the flags
 -- ARGV   1 the call ('' for the one in front), 2 '1' if it moves to the front, 3 the action, and then for
 --          read     4 '1' to read the fields too
 --          pick     4... the fields to read
@@ -42,7 +42,7 @@ local function move_to_front(owner)
   move_fields(own, FRONT)
 end
 
-local flagged = #KEYS > 2 and math.min(1, redis.call('EXISTS', unpack(KEYS, 3))) or 0
+local flagged = #KEYS > 3 and math.min(1, redis.call('EXISTS', unpack(KEYS, 4))) or 0
 
 if action == 'extend' then
   extend_progress(key, hash, ARGV[4])
@@ -105,7 +105,7 @@ if action == 'write' then
   end
   call_in_chunks('HSET', hash, set)
   call_in_chunks('HDEL', hash, dropped)
-  keep_progress(key, hash, ARGV[4])
+  if KEYS[3] == hash or redis.call('TTL', KEYS[3]) ~= -1 then keep_progress(key, hash, ARGV[4]) end
   return flagged
 end
 

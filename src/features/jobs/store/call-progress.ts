@@ -96,6 +96,6 @@ export class Progress {
     const takesFront = isRun && !this.#isUsed && action.kind !== 'clear';
     this.#isUsed = true;
     const address = { key: keys.checkpoint(id), hash: keys.results(id), call: await call(), takesFront, ...conditions };
-    return applyToProgress(await values(), address, action);
+    return applyToProgress(await values(), { ...address, keptWith: keys.record(id) }, action);
   }
 }

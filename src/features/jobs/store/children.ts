@@ -14,26 +14,47 @@ interface Jobs {
 }
 
 const SCAN_COUNT = 1000;
+/** Matches the notes `calls` and `former`, so that one scan finds both. */
+const CALL_NOTES = 'celeriac:[cf][ao][lr][lm]*';
 
-export async function openCalls(
-  { redis, keys }: { readonly redis: RedisPort; readonly keys: JobKeys },
-  id: string,
-): Promise<ChildCall[]> {
-  const [hash, prefix, open] = [keys.results(id), NOTE_PREFIXES.calls, [] as ChildCall[]];
+interface Store {
+  readonly redis: RedisPort;
+  readonly keys: JobKeys;
+}
+
+export async function openCalls(store: Store, id: string): Promise<ChildCall[]> {
+  return (await unfinishedCalls(store, id)).open;
+}
+
+/** Returns the ids of the open calls, and of the failed ones that their steps would adopt or resume when they start again. */
+export async function neededCalls(store: Store, id: string): Promise<Record<'open' | 'failed', string[]>> {
+  const { open, failed } = await unfinishedCalls(store, id);
+  return { open: open.map((call) => call.id), failed: failed.map((call) => call.id) };
+}
+
+async function unfinishedCalls({ redis, keys }: Store, id: string): Promise<Record<'open' | 'failed', ChildCall[]>> {
+  const hash = keys.results(id);
+  const found = { open: [] as ChildCall[], failed: [] as ChildCall[] };
   let cursor = '0';
   do {
-    const page = await redis.command('HSCAN', hash, cursor, 'MATCH', `${prefix}*`, 'COUNT', SCAN_COUNT).catch(noHash);
+    const page = await redis.command('HSCAN', hash, cursor, 'MATCH', CALL_NOTES, 'COUNT', SCAN_COUNT).catch(noHash);
     const [next, flat] = page as [string, string[]];
     const steps = flat.flatMap((field, i) => {
-      const call = i % 2 === 0 ? lastCall(flat[i + 1] as string) : undefined;
-      return call === undefined || call.failure !== undefined ? [] : [{ name: field.slice(prefix.length), call }];
+      const note =
+        i % 2 === 0 ? (['calls', 'former'] as const).find((each) => field.startsWith(NOTE_PREFIXES[each])) : undefined;
+      if (note === undefined) return [];
+      const call = lastCall(note === 'calls' ? (flat[i + 1] as string) : `[${flat[i + 1]}]`);
+      const list = note === 'calls' ? found.open : found.failed;
+      return call === undefined || call.failure !== undefined
+        ? []
+        : [{ name: field.slice(NOTE_PREFIXES[note].length), call, list }];
     });
     const areFinished =
       steps.length === 0 ? [] : await redis.pipeline(steps.map(({ name }) => ['HEXISTS', hash, RESULT_PREFIX + name]));
-    open.push(...steps.flatMap(({ call }, i) => (areFinished[i] === 1 ? [] : call)));
+    for (const [i, { call, list }] of steps.entries()) if (areFinished[i] !== 1) list.push(call);
     cursor = next;
   } while (cursor !== '0');
-  return open;
+  return found;
 }
 
 /** Returns the calls whose outcome a step would still take: the open ones, and the failed ones that no later call has replaced. */

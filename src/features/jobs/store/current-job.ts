@@ -26,6 +26,17 @@ export async function currentJob(store: JobStore, id: string): Promise<CurrentJo
   return null;
 }
 
+/** Follows a resumed job to the last of its successors. `isSent` is false while a manager has only named that one. */
+export async function lastSuccessor(store: JobStore, job: StoredJob): Promise<{ last: StoredJob; isSent: boolean }> {
+  let last = job;
+  let isSent = true;
+  for (let resumes = 0; last.record?.resumedAs != null && resumes < MAX_RESUMES; resumes += 1) {
+    isSent = last.record.isResumeSent;
+    last = await store.readOne(last.record.resumedAs);
+  }
+  return { last, isSent };
+}
+
 /**
  * Returns the last job that has resumed or restarted the job `id`, or else that job. It may have finished, or not exist yet.
  * @param except - an id that does not count as a successor

@@ -83,8 +83,10 @@ export async function sendValue(ports: ValuePorts, givenId: string, name: string
     }
     const task = await backend.metas.read(id, stored.further).catch((error: unknown) => error as Error);
     // A manager names a successor, and copies the journal to it, before it creates it.
-    const status = statusOf(factsOf(stored, task, null), Date.now()) ?? (id === givenId ? null : 'pending');
-    if (status === null) throw new JobNotFoundError(id);
+    const isComing = async (): Promise<boolean> => id !== givenId && (await store.hasProgress(id));
+    const status = statusOf(factsOf(stored, task, null), Date.now()) ?? ((await isComing()) ? 'pending' : null);
+    if (status === null && id === givenId) throw new JobNotFoundError(id);
+    if (status === null) throw refusal(`it continued as ${id}, which no longer exists`, 'resumed');
     if (FINAL_STATUSES.has(status) || record?.hasEnded === true)
       throw refusal(`it is ${record?.endedAs ?? status}`, status);
     await wakeJob(messages, record?.waiting, SAFETY_WAKE_SECONDS);

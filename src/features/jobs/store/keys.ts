@@ -9,9 +9,11 @@
  *                        and never once the job has stopped.
  *   checkpoint:<id>      The job's progress (features/jobs/run/journal/checkpoint.ts).
  *   job:log:<id>         List of JSON log lines. Expires after 7 days.
- *   celeriac:job:<id>    Hash with the job's message, worker and state. Expires with the meta; never while paused.
+ *   celeriac:job:<id>    Hash with the job's message, worker and state. Expires with the meta.
  *   celeriac:job-results:<id>  Hash with item results and steps (journal-fields.ts). Expires with the checkpoint.
  *   celeriac:jobs:*      The index: sorted sets, scored by creation time (manager/list.ts).
+ *
+ * From a job's start to its end, only its log and its older meta expire (lifetime.ts).
  */
 import { isGiven, type Config } from '../../../config/config.ts';
 import { inHashSlotOf } from '../../../redis/base/hash-tag.ts';
@@ -127,12 +129,21 @@ export class JobKeys {
    * - `has-tasks`: marker that the per-task sets are complete. Older releases do not write those sets.
    * - `scanned`: marker that a list has recently completed one set of waits.
    * - `pruned`: marker that a worker has recently removed expired jobs.
-   * - `results-kept`: marker that a worker has recently renewed the results that paused jobs wait for.
+   * - `kept`: set of the jobs whose keys do not expire, scored by the time of their last check (lifetime.ts).
+   * - `results-kept`: unused, but part of the released declarations.
    */
-  index(by: 'all' | 'stopping' | 'has-tasks' | 'pruned' | 'results-kept'): string;
+  index(by: 'all' | 'stopping' | 'has-tasks' | 'pruned' | 'kept' | 'results-kept'): string;
   index(by: 'status' | 'type' | 'user' | 'task' | 'waits' | 'step' | 'scanned', value: string): string;
   index(by: string, value?: string): string {
     return this.#own(`jobs:${value === undefined ? by : `${by}:${value}`}`);
+  }
+
+  /**
+   * Expiring keys of upkeep.ts: markers of a recent `turn` and search at one broker, the set of jobs that are `unseen` there,
+   * and markers that the unfinished or failed jobs were `adopted`.
+   */
+  upkeep(name: 'turn' | 'searched' | 'unseen' | 'adopted', of: string): string {
+    return this.#own(`jobs:upkeep:${name}:${of}`);
   }
 
   /** The beginning of every key of the index. lua/index-job.lua completes the names of the sets. */

@@ -1,8 +1,8 @@
 /**
  * The job record: celeriac's own state of a job, stored in the hash `celeriac:job:<id>`. It contains the job's message
  * (for resending), the worker that runs the job, whether the job has stopped for a pause, and the id of the new job
- * that resumes it. The record expires with `job:meta:<id>`. It has no TTL while the job is paused, because a pause can
- * last indefinitely.
+ * that resumes it. The record expires with `job:meta:<id>`. Neither has a TTL from the job's start to its end
+ * (lifetime.ts).
  */
 import { promisify } from 'node:util';
 import { deflateRaw, inflateRaw } from 'node:zlib';
@@ -188,6 +188,14 @@ export const FIELD = {
   waiting: 'waiting',
   /** The message with which a job has failed after it replaced itself. A resume sends it, and a restart the original. */
   replacement: 'replacement',
+  /** The id of the broker that has the job's message (lost-jobs.ts). */
+  broker: 'broker',
+  /** When a search first missed that message, in Unix milliseconds. */
+  missingSince: 'missing_since',
+  /** The group ids of the chords that wait for the job, as JSON (renewals.ts). */
+  chords: 'chords',
+  /** '1' if the last run has ended without an outcome, by `Ignore` or `task.replace`. */
+  isIgnored: 'ignored',
   /** The latest steps of a completed job (kept-steps.ts). */
   steps: 'steps',
 } as const;
@@ -215,6 +223,10 @@ export interface JobRecord {
   readonly endedAs: JobStatus | null;
   readonly endedAt: string | null;
   readonly lastProgress?: string | null;
+  readonly broker?: string | null;
+  readonly missingSinceMs?: number | null;
+  readonly chords?: string | null;
+  readonly isIgnored?: boolean;
   /** Null while the job runs or is shelved, and after its end. */
   readonly waiting?: WaitingRecord | null;
 }
@@ -242,6 +254,10 @@ export const RECORD_FIELDS = [
   FIELD.endedAt,
   FIELD.lastProgress,
   FIELD.waiting,
+  FIELD.broker,
+  FIELD.missingSince,
+  FIELD.chords,
+  FIELD.isIgnored,
 ] as const;
 
 /**
@@ -273,6 +289,10 @@ export function readRecord(values: readonly unknown[]): JobRecord | null {
     endedAs: readStatus(of(FIELD.endedAs)),
     endedAt: of(FIELD.endedAt),
     lastProgress: of(FIELD.lastProgress),
+    broker: of(FIELD.broker),
+    missingSinceMs: numberOrNull(of(FIELD.missingSince)),
+    chords: of(FIELD.chords),
+    isIgnored: of(FIELD.isIgnored) === '1',
     // Workers of older releases do not delete the field.
     waiting:
       (of(FIELD.instance) ?? of(FIELD.shelvedAt) ?? of(FIELD.hasEnded)) === null

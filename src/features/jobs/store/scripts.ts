@@ -137,10 +137,10 @@ export const NAME_SUCCESSOR = defineScript({
   file: 'features/jobs/store/lua/job-name-successor.lua',
   call: (keys: JobKeys, oldId: string, { id, seenInstance, takesProgress, isSent }: Candidate) => ({
     keys: [
-      ...[keys.record(oldId), keys.pause(oldId), keys.meta(oldId)],
+      ...[keys.record(oldId), keys.pause(oldId), keys.meta(oldId), keys.indexPrefix],
       ...(takesProgress ? [keys.checkpoint(oldId), keys.results(oldId), keys.checkpoint(id), keys.results(id)] : []),
     ],
-    args: [id, seenInstance ?? '', keys.settings.metaSeconds, keys.settings.checkpointSeconds, isSent ? '1' : ''],
+    args: [id, seenInstance ?? '', oldId, isSent ? '1' : ''],
   }),
   reply: reply.record({ id: reply.text, isSent: (sent) => reply.text(sent) === '1' }),
 });

@@ -203,6 +203,10 @@ export class JobStore {
     if (this.#revoke !== undefined) await cancelCalls(this, this.#revoke, ids);
   }
 
+  async hasProgress(id: string): Promise<boolean> {
+    return (await this.redis.command('EXISTS', this.keys.checkpoint(id), this.keys.results(id))) !== 0;
+  }
+
   /** Deletes the checkpoint, steps and item results of all calls with this id. */
   forgetProgress(id: string): Promise<void> {
     return this.delete(this.keys.checkpoint(id), this.keys.results(id));

@@ -93,6 +93,8 @@ export interface Runner {
   readonly instance: string;
   readonly worker: string;
   readonly acksLate: boolean;
+  /** The id of the broker from which the message has come (lost-jobs.ts). */
+  readonly broker?: string;
 }
 
 interface Start {
@@ -106,8 +108,9 @@ export const START = defineScript({
   file: 'features/jobs/store/lua/job-start.lua',
   call: (keys: JobKeys, change: MetaChange, runner: Runner, { refusal, startedAt, message }: Start) => {
     const args = argumentsOf(change, keys.settings.metaSeconds);
-    args.push(refusal, startedAt, runner.instance, runner.worker, runner.acksLate ? '1' : '0', ...(message ?? []));
-    return { keys: [...keysOf(keys, change.id), keys.results(change.id)], args };
+    args.push(refusal, startedAt, runner.instance, runner.worker, runner.acksLate ? '1' : '0');
+    args.push(runner.broker ?? '', Date.now(), ...(message ?? []));
+    return { keys: [...keysOf(keys, change.id), keys.results(change.id), keys.checkpoint(change.id)], args };
   },
   binary: true,
   reply: verdictOrSnapshot,

@@ -7,7 +7,7 @@ import { SuspendedMessages } from '../../../broker/places/suspended.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 import type { Parts } from '../../../worker/parts.ts';
-import { endedAmong } from './ended-calls.ts';
+import { fieldsWithEndedCalls } from '../store/ended-calls.ts';
 
 type Ports = Pick<Parts, 'backend' | 'broker' | 'channel' | 'logger' | 'signal'>;
 
@@ -128,13 +128,8 @@ export class CallWatcher {
 
   async #sweep(queue: string): Promise<void> {
     const { backend, signal } = this.#ports;
-    for await (const page of this.#messages.awaiting(queue)) {
+    for await (const fields of fieldsWithEndedCalls(this.#messages, backend, queue)) {
       if (signal.aborted) return;
-      const ended = await endedAmong(
-        backend,
-        page.flatMap(({ ids }) => ids),
-      );
-      const fields = page.flatMap((message) => (message.ids.some((id) => ended.has(id)) ? message.field : []));
       if (fields.length > 0) await this.wake(queue, fields);
     }
   }

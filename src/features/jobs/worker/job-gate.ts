@@ -93,6 +93,12 @@ export class JobGate {
     return result;
   }
 
+  /** Returns true for a job that has ended or whose record is gone. Only a start records it as unfinished again. */
+  isClosed(request: Request): boolean {
+    const known = this.#known.get(request);
+    return known !== undefined && (known.startedAt === null || !known.hasMessage);
+  }
+
   /** Returns true if a job that has a slot may start. Otherwise its message has been acknowledged or requeued. */
   mayStart(request: Request): Promise<boolean> {
     return this.#decide(request, () => this.#start(request));

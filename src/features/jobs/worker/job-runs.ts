@@ -27,6 +27,7 @@ import { keepLastProgress } from '../store/last-progress.ts';
 import type { KnownJob } from '../store/known-job.ts';
 import type { Runner } from '../store/transition-scripts.ts';
 import type { JobStart, StartResult, StatusUpdate } from '../store/transitions.ts';
+import type { Upkeep } from '../store/upkeep.ts';
 import { jobStopMessage } from './job-log-messages.ts';
 import { decideRevoked } from './job-revoked.ts';
 import { dueTimeOf } from './kept-progress.ts';
@@ -44,6 +45,7 @@ export interface JobRunsPorts extends JobClosingPorts {
   /** The setting `result_expires`, or 0. */
   readonly resultSeconds: number;
   readonly nodename: string;
+  readonly upkeep: Upkeep;
   /** Returns the ID under which this worker process is currently registered in Redis. */
   readonly instance: () => string;
   /** Called before the first job that is acknowledged early starts. */
@@ -226,6 +228,11 @@ export class JobRuns {
     this.#running.delete(delivery);
   }
 
+  /** Records that a run has ended without an outcome, so that the job expires instead of failing for its lack of a message. */
+  async ignored({ id }: Request): Promise<void> {
+    await this.#ports.store.setRecord(id, { isIgnored: '1' }).catch((error: unknown) => this.#report(id, error));
+  }
+
   /** Undoes the running record of a job that was about to start but will not. */
   async withdraw({ id, delivery }: Request): Promise<void> {
     this.#running.delete(delivery);
@@ -329,11 +336,11 @@ export class JobRuns {
   }
 
   async #recordStart(request: Request, known: KnownJob): Promise<Omit<JobStart, 'problems'>> {
-    const { store, nodename, instance, logger, signal } = this.#ports;
+    const { store, nodename, instance, upkeep, logger, signal } = this.#ports;
     const { id, name, headers, body, deliveryInfo, acksLate } = request;
     const runnerOf = (): Runner => {
       if (signal.aborted) throw new WorkerShutdownError();
-      return { instance: instance(), worker: nodename, acksLate };
+      return { instance: instance(), worker: nodename, acksLate, broker: upkeep.brokerId };
     };
     const warn = ({ problems }: Pick<JobStart, 'problems'>): void => {
       for (const { message } of problems) logger.warn(`Job ${name}[${id}]: ${message}`);

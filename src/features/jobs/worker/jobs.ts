@@ -11,6 +11,7 @@ import { endHold } from '../../../worker/settling/end-hold.ts';
 import type { WorkerFeature } from '../../../worker/settling/features.ts';
 import { settleJoined } from '../../../worker/settling/joined.ts';
 import { callOf } from '../store/call.ts';
+import type { IdleJobPorts } from '../store/ending.ts';
 import { jobKeys } from '../store/keys.ts';
 import { Members } from '../store/members.ts';
 import { isJobMessage } from '../../../protocol/job-message.ts';
@@ -23,7 +24,8 @@ import { jobStopMessage } from './job-log-messages.ts';
 import { resetRest } from '../../../canvas/follow-ups/chain-tail.ts';
 import { JobSuccession } from './job-succession.ts';
 import { clearProgress, keepProgress } from './kept-progress.ts';
-import { keepResultsForPausedJobs } from './paused-children.ts';
+import { serveUnattended } from '../store/unattended.ts';
+import { Upkeep } from '../store/upkeep.ts';
 import { WaitGate } from './wait-gate.ts';
 import { continuationOf } from '../../continuation/worker/continuation.ts';
 import { forgetRetryMark, isNotRetried } from './retry-marks.ts';
@@ -55,6 +57,7 @@ export class Jobs implements WorkerFeature {
   readonly waits: WaitGate;
   readonly #gate: JobGate | undefined;
   readonly #store: JobStore | undefined;
+  readonly #upkeep: Upkeep | undefined;
   readonly #parts: Ports;
   /** The calls whose progress is obsolete once their request is acknowledged. */
   readonly #clearsAfterAck = new WeakMap<Request, string>();
@@ -62,14 +65,21 @@ export class Jobs implements WorkerFeature {
   constructor(parts: Ports, ports = jobPortsOf(parts), runs = ports && new JobRuns(ports)) {
     this.#parts = parts;
     this.#store = ports?.store;
+    this.#upkeep = ports?.upkeep;
     this.runs = runs;
     this.#gate = ports && runs && new JobGate(ports, runs);
-    this.waits = new WaitGate(parts, (request) => (isJob(request) ? runs : undefined));
+    this.waits = new WaitGate(
+      parts,
+      (request) => (isJob(request) ? runs : undefined),
+      (request) => this.#gate?.isClosed(request) === true,
+    );
   }
 
   async start(): Promise<void> {
     this.waits.start();
-    if (this.#store !== undefined) void keepResultsForPausedJobs(this.#store, this.#parts);
+    const { app, backend, config, logger, signal } = this.#parts;
+    void this.#upkeep?.run(signal);
+    if (backend.isEnabled) void serveUnattended({ broker: app.broker, backend, config, logger }, signal);
   }
 
   close(): Promise<void> {
@@ -97,6 +107,7 @@ export class Jobs implements WorkerFeature {
 
   ending(request: Request, end: RequestOutcome): Promise<void> | undefined {
     if (end.kind === 'discarded') return this.#runsIfRunning(request)?.withdraw(request);
+    if (end.kind === 'ignored') return this.#runsIfRunning(request)?.ignored(request);
     return continuationOf(request)?.kind === 'retry' ? keepProgress(request, end, this.#parts) : undefined;
   }
 
@@ -211,7 +222,9 @@ function jobPortsOf(parts: Ports): JobGatePorts | undefined {
     members: () =>
       (members ??= new Members(app.broker, brokerSettings(config, 'write').keys, config.celeriacLeaseSeconds)),
   });
+  const follow: IdleJobPorts['follow'] = (...of) => followUps.followCancelled(...of);
   return {
+    upkeep: new Upkeep({ store, backend, follow, broker: app.broker, config, logger }),
     resultSeconds: Math.ceil(config.resultExpires ?? 0),
     store,
     backend,

@@ -10,17 +10,17 @@
  *
  * Most wake-ups find only a parked message, so the gate checks once more after it has parked one.
  */
-import { BackendError } from '../../../errors.ts';
-import { READY_STATES } from '../../../protocol/states.ts';
+import { BackendError, IllegalStateError } from '../../../errors.ts';
+import { FAILURE, STARTED } from '../../../protocol/states.ts';
 import { suspendMessage, waitsOf, type Waits } from '../../../protocol/waits.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
-import { Progress } from '../store/call-progress.ts';
 import { inheritedCall } from '../store/call.ts';
-import { IDLE_FIELD, NOTE_PREFIXES, OF_RUN, VALUE_PREFIX } from '../store/journal-fields.ts';
-import { jobKeys } from '../store/keys.ts';
+import { isSignalled, progressOf, statesWhileWaiting, type SuspendedTask } from '../store/ended-waits.ts';
+import { NOTE_PREFIXES, OF_RUN, STEP_COUNT } from '../store/journal-fields.ts';
+import { chordSeconds, chordsOf, renewChords } from '../store/renewals.ts';
 import { CallWatcher } from './call-watcher.ts';
 import { suspensionMessage } from './job-log-messages.ts';
 import type { JobRuns } from './job-runs.ts';
@@ -29,7 +29,18 @@ import { hasMark } from './retry-marks.ts';
 
 export type WaitGatePorts = Pick<
   Parts,
-  'app' | 'backend' | 'background' | 'broker' | 'channel' | 'config' | 'logger' | 'park' | 'signal' | 'taskEvents'
+  | 'app'
+  | 'backend'
+  | 'background'
+  | 'broker'
+  | 'channel'
+  | 'config'
+  | 'logger'
+  | 'nodename'
+  | 'park'
+  | 'settlement'
+  | 'signal'
+  | 'taskEvents'
 >;
 
 /**
@@ -42,11 +53,20 @@ const RECHECK_MS = 2000;
 export class WaitGate {
   readonly #ports: WaitGatePorts;
   readonly #jobOf: (request: Request) => JobRuns | undefined;
+  readonly #isClosed: (request: Request) => boolean;
   readonly #watcher: CallWatcher;
   readonly #lostCalls: LostCalls;
 
-  /** @param jobOf - returns undefined for a task that is not a job */
-  constructor(ports: WaitGatePorts, jobOf: (request: Request) => JobRuns | undefined) {
+  /**
+   * @param jobOf - returns undefined for a task that is not a job
+   * @param isClosed - returns true for a job that must run once, so that it is recorded as unfinished again
+   */
+  constructor(
+    ports: WaitGatePorts,
+    jobOf: (request: Request) => JobRuns | undefined,
+    isClosed: (request: Request) => boolean,
+  ) {
+    this.#isClosed = isClosed;
     this.#ports = ports;
     this.#jobOf = jobOf;
     this.#watcher = new CallWatcher(ports);
@@ -75,11 +95,29 @@ export class WaitGate {
   }
 
   check(request: Request): GateResult {
-    const waits = waitsOf(request.envelope);
+    const waits = openWaitsOf(request);
     if (waits === null) return true;
     // The message's ETA is only for workers that do not know waits. Later gates must not delay the task until then.
     request.etaMs = null;
     return this.#check(request, waits);
+  }
+
+  /** Fails a suspended task whose steps are gone. In its run, a `catch` or an automatic retry could start it from the top. */
+  checkSteps(request: Request): GateResult {
+    return openWaitsOf(request) === null || this.#checkSteps(request);
+  }
+
+  async #checkSteps(request: Request): Promise<boolean> {
+    // A value creates the journal's key again, but not these fields. The run meets an error again, and outlasts or reports it.
+    const fields = await progressOf(this.#ports, this.#taskOf(request))
+      .readSome([STEP_COUNT, NOTE_PREFIXES.replacement + OF_RUN])
+      .catch(() => null);
+    if (fields === null || Object.keys(fields).length > 0) return true;
+    const error = new IllegalStateError(
+      'the steps that the task finished before its wait are gone: they have expired, or were evicted or deleted. A restart or rerun repeats them',
+    );
+    await this.#ports.settlement.settle(request, { kind: 'refused', error });
+    return false;
   }
 
   async #check(request: Request, waits: Waits): Promise<boolean> {
@@ -103,12 +141,13 @@ export class WaitGate {
 
   /** Returns null if the task must run. */
   async #remainingWaits(request: Request, waits: Waits): Promise<Waits | null> {
-    const { calls, untilMs, loss } = waits;
-    if (Date.now() >= (untilMs ?? Infinity) || loss?.lost !== undefined) return null;
+    const { calls, loss } = waits;
+    const [metas] = await Promise.all([
+      statesWhileWaiting(this.#ports, this.#taskOf(request), waits),
+      this.#reopen(request),
+    ]);
+    if (metas === null || this.#isClosed(request)) return null;
     if (request.deliveryInfo.redelivered && (await this.#isReplaced(request))) return null;
-    const metas = calls.length === 0 ? [] : await this.#ports.backend.fetchMany(calls);
-    const hasOutcome = metas.some((meta) => meta instanceof Error || READY_STATES.has(meta.status));
-    if (hasOutcome || (await this.#isSignalled(request, waits))) return null;
     return loss === undefined || Date.now() < loss.atMs
       ? waits
       : { ...waits, loss: await this.#lostCalls.check(loss, calls, metas) };
@@ -118,58 +157,70 @@ export class WaitGate {
   async #isReplaced(request: Request): Promise<boolean> {
     if (this.#jobOf(request) === undefined) return false;
     const [fields, isSent] = await Promise.all([
-      this.#progressOf(request).readSome([NOTE_PREFIXES.replacement + OF_RUN]),
+      progressOf(this.#ports, this.#taskOf(request)).readSome([NOTE_PREFIXES.replacement + OF_RUN]),
       hasMark(request, this.#ports),
     ]);
     return isSent || Object.keys(fields).length > 0;
   }
 
-  /** Returns true if an awaited value has come, the handler has gone on, or the job is asked to pause. */
-  async #isSignalled(request: Request, { values, idleMs }: Waits): Promise<boolean> {
-    const { backend, config } = this.#ports;
-    const [{ [IDLE_FIELD]: idle, ...sent }, pauseFlag] = await Promise.all([
-      this.#progressOf(request).readSome([IDLE_FIELD, ...values.map((name) => VALUE_PREFIX + name)]),
-      this.#jobOf(request) && backend.values.get(jobKeys(config).pause(request.id)),
-    ]);
-    return Object.keys(sent).length > 0 || Number(idle) > idleMs || pauseFlag === '1';
+  /** Withdraws the failure of a task whose message is back, such as a requeued dead letter. No later run stores STARTED. */
+  async #reopen({ id }: Request): Promise<void> {
+    const { backend, nodename } = this.#ports;
+    const [own] = await backend.fetchMany([id]);
+    if (own instanceof Error || own?.status !== FAILURE) return;
+    await backend.store({
+      taskId: id,
+      state: STARTED,
+      result: { pid: process.pid, hostname: nodename },
+      traceback: null,
+    });
   }
 
   async #park(request: Request, waits: Waits): Promise<boolean> {
     const { background, logger, park } = this.#ports;
     const { delivery, headers, id } = request;
     const { queue, field } = delivery;
-    const dueMs = dueTimeOf(waits);
+    const task = this.#taskOf(request);
+    const job = this.#jobOf(request);
+    const chords = chordsOf({ groupId: headers.group, ...request.body.embed });
+    // The upkeep knows only jobs, so the checks of a plain task must renew its chords in time.
+    const renewalMs =
+      job === undefined && chords.length > 0 ? ((chordSeconds(this.#ports) ?? Infinity) * 1000) / 4 : Infinity;
+    const dueMs = Math.min(dueTimeOf(waits), Date.now() + renewalMs);
+    if (chords.length > 0) background.run('renewing the chords of a suspended task', renewChords(this.#ports, chords));
     const message = suspendMessage(delivery.raw, delivery.decode(), waits, inheritedCall(headers.custom));
     const until = waits.untilMs === null ? null : new Date(waits.untilMs).toISOString();
-    const job = this.#jobOf(request);
     if (job !== undefined)
       await job.recordWaiting(request, { steps: waits.steps, until, parked: { queue, field } }, dueMs);
     else
       // Not awaited: during an outage of the result backend, the task would exist only in this process.
-      this.#progressOf(request)
+      progressOf(this.#ports, task)
         .keepPast(dueMs)
         .catch((error: unknown) => logger.warn(`the steps of task ${id} may expire while it waits`, { error }));
     // The check after the parking does not happen if this process dies, and no sweep makes up for a value.
-    const hasValue = waits.values.length > 0 && (await this.#isSignalled(request, waits).catch(() => true));
+    const hasValue = waits.values.length > 0 && (await isSignalled(this.#ports, task, waits).catch(() => true));
     request.takeAck();
     if (
       !(await park(delivery, (hasValue ? Date.now() + RECHECK_MS : dueMs) / 1000, { message, awaitedIds: waits.calls }))
     )
       return false;
     this.#watcher.watch({ queue, field }, waits.calls, dueMs);
-    const wake = (isSignalled: boolean): unknown => isSignalled && this.#watcher.wake(queue, [field]);
+    const wake = (isDue: boolean): unknown => isDue && this.#watcher.wake(queue, [field]);
     background.run(
       'checking a suspended task',
-      this.#isSignalled(request, waits).then(wake, () => wake(true)),
+      isSignalled(this.#ports, task, waits).then(wake, () => wake(true)),
     );
     return true;
   }
 
-  #progressOf({ id, headers }: Request): Progress {
-    const { backend, config } = this.#ports;
-    const call = (): string => inheritedCall(headers.custom) ?? '';
-    return new Progress({ id, keys: jobKeys(config), values: () => backend.values, call });
+  #taskOf(request: Request): SuspendedTask {
+    return { id: request.id, headers: request.headers.custom, mayBePaused: this.#jobOf(request) !== undefined };
   }
+}
+
+/** Returns null unless the task is suspended. A rerun or the dead letter of a failure has waits too, but no ETA. */
+function openWaitsOf({ headers, envelope }: Request): Waits | null {
+  return headers.eta === null ? null : waitsOf(envelope);
 }
 
 function dueTimeOf({ calls, values, untilMs, loss }: Waits): number {

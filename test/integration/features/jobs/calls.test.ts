@@ -95,7 +95,7 @@ describe('a task with steps', () => {
   });
 
   test.each(['load.plain', 'load.job'])(
-    'keeps the progress of %s for a day after a snooze or reschedule',
+    'keeps the progress of %s for at least a day after a snooze or reschedule',
     async (name) => {
       const { id } = await app.sendTask(name, { args: [{ file: name }, 10 * DAY] });
       const lasting = [
@@ -106,7 +106,7 @@ describe('a task with steps', () => {
       const outlast = (days: number) =>
         until(`${days} days`, async () => {
           const ttls = await Promise.all(lasting.map((key) => port.command('TTL', key)));
-          return ttls.every((ttl) => Number(ttl) > days * DAY - 600);
+          return ttls.every((ttl) => (name === 'load.job' ? ttl === -1 : Number(ttl) > days * DAY - 600));
         });
       await outlast(11);
       await until('the move', () => app.control.reschedule(id, { countdown: 30 * DAY }).catch(() => null));

@@ -7,6 +7,8 @@
 
 if redis.call('SET', KEYS[1], ARGV[1], 'EX', ARGV[2], 'NX') == false then return 0 end
 redis.call('HSET', KEYS[2], unpack(ARGV, 10))
-redis.call('EXPIRE', KEYS[2], ARGV[2])
+-- A successor is kept from the moment at which it gets its progress.
+if redis.call('ZSCORE', KEYS[3] .. 'kept', ARGV[3]) then redis.call('PERSIST', KEYS[1])
+else redis.call('EXPIRE', KEYS[2], ARGV[2]) end
 index_job(KEYS[3], 3)
 return 1

@@ -1,5 +1,5 @@
 -- Records a job's final status, and deletes the data that is needed only to resume it. The keys get their normal TTL,
--- because they have none while the job is paused.
+-- because they have none from the job's start.
 --
 -- KEYS   1 to 5 as in transition.lua, 6 checkpoint, 7 item results
 -- ARGV   1 to 11 as in transition.lua, 12 status, 13 time of the end, 14 TTL in seconds of the remaining progress,
@@ -9,6 +9,7 @@
 --- @include "backend/redis/lua/progress-of-call.lua"
 --- @include "features/jobs/store/lua/index-waits.lua"
 --- @include "features/jobs/store/lua/keep-steps.lua"
+--- @include "features/jobs/store/lua/lifetime.lua"
 
 if not is_known then return snapshot() end
 local checkpoint, results, status = KEYS[6], KEYS[7], ARGV[12]
@@ -26,7 +27,10 @@ redis.pcall('HDEL', RECORD, 'held_at', 'instance', 'worker', 'acks_late', 'succe
 redis.call('EXPIRE', RECORD, SECONDS)
 index_job(INDEX, 5)
 
-if redis.call('EXISTS', checkpoint, results) == 0 then return 'done' end
+local has_progress = redis.call('EXISTS', checkpoint, results) > 0
+-- The resume of a failed job needs the results of its children, and its former ids must lead to it.
+if status == 'failed' and has_progress then keep_job(INDEX, ARGV[5]) else redis.call('ZREM', INDEX .. 'kept', ARGV[5]) end
+if not has_progress then return 'done' end
 redis.call('EXPIRE', checkpoint, ARGV[14])
 redis.call('EXPIRE', results, ARGV[14])
 -- A failed job keeps its progress, because it can be resumed from there.

@@ -3,10 +3,10 @@
 -- KEYS   1 record of the finished job
 -- ARGV   1 the new id, 2 id of the previous, finished rerun ('' for none), 3 minimum TTL in seconds
 -- Reply  the id of the rerun
+--- @include "features/jobs/store/lua/lifetime.lua"
 
 local chosen = redis.call('HGET', KEYS[1], 'restarted_as') or ''
 if chosen ~= ARGV[2] then return chosen end
-redis.call('HSET', KEYS[1], 'restarted_as', ARGV[1])
+set_fields(KEYS[1], ARGV[3], 'restarted_as', ARGV[1])
 redis.call('HDEL', KEYS[1], 'restart_sent')
-if redis.call('TTL', KEYS[1]) < tonumber(ARGV[3]) then redis.call('EXPIRE', KEYS[1], ARGV[3]) end
 return ARGV[1]

@@ -10,6 +10,10 @@ if redis.call('HEXISTS', KEYS[1], 'held_at') == 1 then
   redis.call('SET', KEYS[2], '1')
 elseif redis.call('HEXISTS', KEYS[1], 'instance') == 1 then
   redis.call('SET', KEYS[2], '1', 'EX', ARGV[1])
+elseif redis.call('TTL', KEYS[1]) == -1 then
+  -- A job that waits between two runs is kept, and so is the request.
+  redis.call('SET', KEYS[2], '1')
+  redis.call('SET', KEYS[3], ARGV[2], 'NX')
 else
   -- No worker is running the job (`instance` is unset), and its message may stay queued for days. Only the pause flag
   -- tells the worker that finally receives it not to start, so the flag must live at least as long as the job's hash.

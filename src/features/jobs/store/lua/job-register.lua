@@ -18,7 +18,7 @@ if ARGV[13] ~= '' and not has('message') and not has('message_z') then
   fields[#fields + 1] = ARGV[14]
 end
 redis.call('HSET', RECORD, unpack(fields))
-if ttl < tonumber(SECONDS) and not has('held_at') then redis.call('EXPIRE', RECORD, SECONDS) end
+if ttl ~= -1 and ttl < tonumber(SECONDS) then redis.call('EXPIRE', RECORD, SECONDS) end
 write_status()
 if ARGV[15] then extend_job({ META, RECORD, FLAG, KEYS[6] }, ARGV[16], KEYS[7], KEYS[8], ARGV[17]) end
 return 'done'

@@ -10,7 +10,7 @@
 --- @include "features/jobs/store/lua/is-cancelled.lua"
 
 local record, checkpoint, journal = KEYS[1], KEYS[3], KEYS[4]
-local resumed_as, ended, held_at, waiting = unpack(redis.call('HMGET', record, 'resumed_as', 'ended', 'held_at', 'waiting'))
+local resumed_as, ended, waiting = unpack(redis.call('HMGET', record, 'resumed_as', 'ended', 'waiting'))
 if resumed_as or ended or is_cancelled(KEYS[2]) then return { 'changed', false, false, false } end
 
 local wait = redis.call('HGET', journal, ARGV[5])
@@ -18,10 +18,12 @@ local stored, result = redis.call('HGET', journal, ARGV[1]), 'stored'
 if stored then result = stored == ARGV[2] and 'repeated' or 'taken'
 elseif tonumber(redis.call('HGET', journal, ARGV[3]) or 0) >= tonumber(ARGV[4]) then result = 'full'
 else
+  local ttl = redis.call('TTL', record)
+  -- A successor is kept before it has a record.
+  local is_kept = ttl == -1 or redis.call('TTL', journal) == -1
   redis.call('HSET', journal, ARGV[1], ARGV[2])
   if wait then redis.call('HSET', journal, ARGV[7], string.format('%d%03d', now_seconds, math.floor(now_micros / 1000))) end
   redis.call('HINCRBY', journal, ARGV[3], 1)
-  -- The keys of a paused job have no TTL.
-  if not held_at then keep_progress(checkpoint, journal, math.max(ARGV[6], redis.call('TTL', record))) end
+  if not is_kept then keep_progress(checkpoint, journal, math.max(ARGV[6], ttl)) end
 end
 return { result, wait, redis.call('HGET', journal, ARGV[7]), waiting }

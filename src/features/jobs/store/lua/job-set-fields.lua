@@ -2,7 +2,7 @@
 --
 -- KEYS   1 record
 -- ARGV   1 minimum TTL in seconds, 2... fields and values
+--- @include "features/jobs/store/lua/lifetime.lua"
 
-redis.call('HSET', KEYS[1], unpack(ARGV, 2))
-if redis.call('TTL', KEYS[1]) < tonumber(ARGV[1]) then redis.call('EXPIRE', KEYS[1], ARGV[1]) end
+set_fields(KEYS[1], unpack(ARGV))
 return 1

@@ -7,6 +7,7 @@
 --- @include "features/jobs/store/lua/is-cancelled.lua"
 --- @include "features/jobs/store/lua/has-progress.lua"
 --- @include "features/jobs/store/lua/index-waits.lua"
+--- @include "features/jobs/store/lua/lifetime.lua"
 
 if redis.call('HEXISTS', KEYS[1], 'resumed_as') == 1 then return 'copy' end
 if is_cancelled(KEYS[4]) then return 'cancelled' end
@@ -21,4 +22,5 @@ redis.call('SET', KEYS[2], '1')
 -- to resume a job without one.
 if not has_progress(KEYS[3]) then redis.call('SET', KEYS[3], ARGV[3]) end
 for _, key in ipairs({ KEYS[1], KEYS[3], KEYS[4], KEYS[5] }) do redis.call('PERSIST', key) end
+keep_job(KEYS[6], ARGV[4])
 return 'shelved'

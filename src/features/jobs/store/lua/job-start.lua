@@ -1,12 +1,13 @@
 -- Records that a worker is starting a job, unless the job is paused, canceled or already resumed under another id.
 --
--- KEYS   1 to 5 as in transition.lua, 6 item results
+-- KEYS   1 to 5 as in transition.lua, 6 item results, 7 checkpoint
 -- ARGV   1 to 11 as in transition.lua, 12 'paused' or 'cancelled' if the known metas say so, 13 the time of the
---        job's first start, 14 instance, 15 worker, 16 '1' or '0' for a late or early ack, 17 the message's field and
---        18 value, unless the caller knows that it is stored
+--        job's first start, 14 instance, 15 worker, 16 '1' or '0' for a late or early ack, 17 the broker's id,
+--        18 the time in Unix milliseconds, 19 the message's field and 20 value, unless the caller knows that it is stored
 -- Reply  a StartResult (../transitions.ts), 'blank' for a job that has started and has no journal, or the snapshot
 --- @include "features/jobs/store/lua/transition.lua"
 --- @include "features/jobs/store/lua/index-waits.lua"
+--- @include "features/jobs/store/lua/lifetime.lua"
 
 if not is_known then return snapshot() end
 if stored[3] == '1' or ARGV[12] == 'paused' then return 'paused' end
@@ -19,17 +20,22 @@ if ARGV[12] == 'cancelled' then return 'cancelled' end
 -- After an end, this is a new call under the same id. A resume must send the new call's message.
 local needs_message = ended or redis.call('HEXISTS', RECORD, 'message') == 0
   and redis.call('HEXISTS', RECORD, 'message_z') == 0
-if needs_message and not ARGV[17] then return snapshot() end
+if needs_message and not ARGV[19] then return snapshot() end
 if started_at and started_at ~= '' and started_at ~= ARGV[13] then return snapshot() end
 
-redis.call('HSET', RECORD, 'started_at', ARGV[13], 'instance', ARGV[14], 'worker', ARGV[15], 'acks_late', ARGV[16])
+redis.call('HSET', RECORD, 'started_at', ARGV[13], 'instance', ARGV[14], 'worker', ARGV[15], 'acks_late', ARGV[16],
+  'broker', ARGV[17])
 if needs_message then
-  redis.call('HDEL', RECORD, 'message', 'message_z', 'last_progress', 'replacement')
-  redis.call('HSET', RECORD, ARGV[17], ARGV[18])
+  redis.call('HDEL', RECORD, 'message', 'message_z', 'last_progress', 'replacement', 'chords')
+  redis.call('HSET', RECORD, ARGV[19], ARGV[20])
 end
 redis.call('HDEL', RECORD, 'waits_since', 'succeeding', 'ended', 'ended_as', 'ended_at', 'unpaused', 'restarted_as',
-  'restart_sent', 'waiting', 'steps')
+  'restart_sent', 'waiting', 'steps', 'missing_since', 'ignored')
 index_waits(INDEX, ARGV[5], waiting, false)
-redis.call('EXPIRE', RECORD, SECONDS)
-write_status()
-return redis.call('EXISTS', KEYS[6]) == 0 and 'blank' or 'started'
+redis.call('PERSIST', RECORD)
+redis.call('PERSIST', KEYS[7])
+keep_job(INDEX, ARGV[5], ARGV[18])
+write_status(true)
+if redis.call('EXISTS', KEYS[6]) == 0 then return 'blank' end
+redis.call('PERSIST', KEYS[6])
+return 'started'

@@ -13,7 +13,7 @@ local instance, started_at, ended, waiting =
 if not started_at or ended or (instance and ARGV[2] ~= '' and instance ~= ARGV[2]) then return 0 end
 
 redis.call('HSET', record, 'waiting', ARGV[1])
-redis.call('HDEL', record, 'instance', 'worker')
+redis.call('HDEL', record, 'instance', 'worker', 'missing_since', 'ignored')
 index_waits(KEYS[5], ARGV[6], waiting, ARGV[1])
 extend_job({ record, unpack(KEYS, 6) }, ARGV[3], KEYS[2], KEYS[3], ARGV[4])
 local rest = redis.call('TTL', KEYS[4])

@@ -31,7 +31,9 @@ local function write_meta(seconds)
   if seconds then redis.call('SET', META, ARGV[3], 'EX', seconds) else redis.call('SET', META, ARGV[3]) end
 end
 
+-- The meta of a kept job has no TTL, like its record.
 local function write_status(is_persistent)
+  is_persistent = is_persistent or redis.call('TTL', RECORD) == -1
   write_meta(not is_persistent and math.max(SECONDS, stored[1] and redis.call('TTL', META) or 0))
   index_job(INDEX, 5)
 end

@@ -1,11 +1,27 @@
 /** Finds the calls that have ended among very many, most of which have not. */
 import type { Backend } from '../../../backend/backend.ts';
+import type { SuspendedMessages } from '../../../broker/places/suspended.ts';
 import { READY_STATES } from '../../../protocol/states.ts';
 
 /** Celery and celeriac both begin a JSON meta with its state. */
 const LEADING_STATE = /^\{"status": ?"(\w+)"/u;
 const LEADING_BYTES = 64;
 const CHUNK = 500;
+
+/** Yields, for each page of a queue's parked messages, the fields of those that await a call that has ended. */
+export async function* fieldsWithEndedCalls(
+  messages: SuspendedMessages,
+  backend: Backend,
+  queue: string,
+): AsyncGenerator<string[]> {
+  for await (const page of messages.awaiting(queue)) {
+    const ended = await endedAmong(
+      backend,
+      page.flatMap(({ ids }) => ids),
+    );
+    yield page.flatMap((message) => (message.ids.some((id) => ended.has(id)) ? message.field : []));
+  }
+}
 
 /** A call whose meta cannot be read counts as ended, so that its parent reports the error. */
 export async function endedAmong(backend: Backend, ids: readonly string[]): Promise<Set<string>> {

@@ -1,0 +1,48 @@
+/** Decides from the result backend whether a suspended task must run again. */
+import type { Backend } from '../../../backend/backend.ts';
+import type { Config } from '../../../config/config.ts';
+import type { TaskMeta } from '../../../protocol/result-meta.ts';
+import { READY_STATES } from '../../../protocol/states.ts';
+import type { Waits } from '../../../protocol/waits.ts';
+import { Progress } from './call-progress.ts';
+import { inheritedCall } from './call.ts';
+import { IDLE_FIELD, VALUE_PREFIX } from './journal-fields.ts';
+import { jobKeys } from './keys.ts';
+
+interface Ports {
+  readonly backend: Backend;
+  readonly config: Config;
+}
+
+export interface SuspendedTask {
+  readonly id: string;
+  readonly headers: Readonly<Record<string, unknown>>;
+  readonly mayBePaused: boolean;
+}
+
+/** Returns the states of the awaited calls, or null if a wait has ended. */
+export async function statesWhileWaiting(
+  ports: Ports,
+  task: SuspendedTask,
+  waits: Waits,
+): Promise<readonly (TaskMeta | Error)[] | null> {
+  const { calls, untilMs, loss } = waits;
+  if (Date.now() >= (untilMs ?? Infinity) || loss?.lost !== undefined) return null;
+  const metas = calls.length === 0 ? [] : await ports.backend.fetchMany(calls);
+  const hasOutcome = metas.some((meta) => meta instanceof Error || READY_STATES.has(meta.status));
+  return hasOutcome || (await isSignalled(ports, task, waits)) ? null : metas;
+}
+
+/** Returns true if an awaited value has come, the handler has gone on, or the job is asked to pause. */
+export async function isSignalled(ports: Ports, task: SuspendedTask, { values, idleMs }: Waits): Promise<boolean> {
+  const [{ [IDLE_FIELD]: idle, ...sent }, pauseFlag] = await Promise.all([
+    progressOf(ports, task).readSome([IDLE_FIELD, ...values.map((name) => VALUE_PREFIX + name)]),
+    task.mayBePaused && ports.backend.values.get(jobKeys(ports.config).pause(task.id)),
+  ]);
+  return Object.keys(sent).length > 0 || Number(idle) > idleMs || pauseFlag === '1';
+}
+
+export function progressOf({ backend, config }: Ports, { id, headers }: SuspendedTask): Progress {
+  const call = (): string => inheritedCall(headers) ?? '';
+  return new Progress({ id, keys: jobKeys(config), values: () => backend.values, call });
+}

@@ -1,0 +1,216 @@
+/**
+ * Ends the kept jobs whose message is gone. A message in `unacked` proves that its job lives, but nothing proves a loss.
+ * So the other jobs are collected, and share one search of all queues. A search can miss a message that moves, and a job
+ * fails only if two have missed it with no start in between. If the message turns up after all, the job goes on.
+ */
+import { createHash } from 'node:crypto';
+import { boundQueues } from '../../../broker/admin/bound-queues.ts';
+import { brokerSettings, type BrokerSettings } from '../../../broker/base/settings.ts';
+import { Places } from '../../../broker/places/places.ts';
+import { pythonConsumers } from '../../../broker/places/python-consumers.ts';
+import type { Config } from '../../../config/config.ts';
+import { IllegalStateError } from '../../../errors.ts';
+import type { Logger } from '../../../log.ts';
+import { toWireException } from '../../../protocol/exceptions.ts';
+import { FAILURE } from '../../../protocol/states.ts';
+import type { RedisPort } from '../../../redis/base/port.ts';
+import { CANCELLED, closeJob, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from './ending.ts';
+import type { KeptJob, KeptJobs } from './lifetime.ts';
+import { Members } from './members.ts';
+import { FIELD, type MessageRecord } from './record.ts';
+import { continuedJobs, ownerOf } from './resume-links.ts';
+import { readStatus } from './status.ts';
+import { nowIso, type StoredJob } from './store.ts';
+
+export interface LostJobsPorts extends IdleJobPorts {
+  readonly broker: RedisPort;
+  readonly config: Config;
+  readonly logger: Logger;
+}
+
+const PAGE_SIZE = 100;
+/** The next search waits this long for each message that the last one has read, which bounds their cost. */
+const PAUSE_MS_PER_MESSAGE = 20;
+/** A Python worker shows nothing of a task that it is running, so a job of its queue gets this long to end. */
+const PYTHON_RUN_SECONDS = 86_400;
+
+export class LostJobs {
+  readonly #ports: LostJobsPorts;
+  readonly #kept: KeptJobs;
+  readonly #settings: BrokerSettings;
+  readonly #addressId: string;
+  #storedId: string | undefined;
+  #members: Members | undefined;
+
+  constructor(ports: LostJobsPorts, kept: KeptJobs) {
+    const { config } = ports;
+    this.#ports = ports;
+    this.#kept = kept;
+    this.#settings = brokerSettings(config, 'write');
+    const address = String(config.brokerWriteUrl ?? config.brokerUrl).replaceAll(/\/\/[^/]*@/gu, '//');
+    this.#addressId = createHash('sha256')
+      .update(`${address} ${this.#settings.keys.unacked}`)
+      .digest('hex')
+      .slice(0, 8);
+  }
+
+  /** Apps with different brokers may share the keys of jobs, so a job names its broker, and no other one fails it. */
+  get brokerId(): string {
+    return this.#storedId ?? this.#addressId;
+  }
+
+  /**
+   * Agrees on the id with the processes that reach the broker under other addresses. The first derives it from its own,
+   * so that a broker that has lost its data gets the same id again.
+   */
+  async identifyBroker(): Promise<void> {
+    const { broker, store } = this.#ports;
+    const { brokerId: key } = this.#settings.keys;
+    const stored = (await broker.command('GETEX', key, 'EX', store.keys.settings.metaSeconds)) as string | null;
+    if (stored === null) await broker.command('SET', key, this.brokerId, 'EX', store.keys.settings.metaSeconds, 'NX');
+    this.#storedId = stored ?? this.brokerId;
+  }
+
+  /** Notes for the next search those of the jobs whose message is not evidently there. */
+  async check(jobs: readonly KeptJob[]): Promise<void> {
+    const { redis, keys } = this.#ports.store;
+    const alive = await this.#evidentlyAlive(jobs);
+    await this.#found(jobs.filter(({ id }) => alive.has(id)));
+    // The message of another broker's job may have been migrated to this one, but only if it is missing there.
+    const unseen = jobs.filter(
+      (job) => !alive.has(job.id) && (!this.#isForeign(job) || job.record?.missingSinceMs != null),
+    );
+    if (unseen.length === 0) return;
+    const set = keys.upkeep('unseen', this.brokerId);
+    await redis.transaction([
+      ['SADD', set, ...unseen.map(({ id }) => id)],
+      ['EXPIRE', set, keys.settings.metaSeconds],
+    ]);
+  }
+
+  /** Searches for the noted jobs, unless any process has done so within `intervalMs`. */
+  async search(intervalMs: number, signal: AbortSignal): Promise<void> {
+    const { store, broker, config, logger } = this.#ports;
+    const { redis, keys } = store;
+    const set = keys.upkeep('unseen', this.brokerId);
+    const marker = keys.upkeep('searched', this.brokerId);
+    if ((await redis.command('EXISTS', set)) === 0) return;
+    if ((await redis.command('SET', marker, '1', 'PX', intervalMs, 'NX')) === null) return;
+    // The next checks of these jobs note them again, also if this process dies.
+    const unseen = new Set<string>();
+    for (let more = true; more;) {
+      const ids = (await redis.command('SPOP', set, 10 * PAGE_SIZE)) as string[];
+      for (const id of ids) unseen.add(id);
+      more = ids.length > 0;
+    }
+    const ids = [...unseen];
+    const places = new Places(broker, this.#settings);
+    const consumed = (await places.members()).flatMap(({ queues }) => queues);
+    const queues = [...new Set([...consumed, ...(await boundQueues(broker, this.#settings.keys, config))])];
+    const size = Object.values(await places.countAll(queues)).reduce((sum, count) => sum + count);
+    await redis.command('PEXPIRE', marker, Math.max(intervalMs, size * PAUSE_MS_PER_MESSAGE));
+    for await (const { place, taskId } of places.withIds(ids, { queues, otherQueues: true })) {
+      signal.throwIfAborted();
+      if (place !== 'dead-letter') unseen.delete(taskId as string);
+    }
+    for (let from = 0; from < ids.length; from += PAGE_SIZE) {
+      signal.throwIfAborted();
+      const jobs = (await this.#kept.read(ids.slice(from, from + PAGE_SIZE))).filter(needsMessage);
+      const alive = await this.#evidentlyAlive(jobs);
+      const isMissing = ({ id }: KeptJob): boolean => unseen.has(id) && !alive.has(id);
+      await this.#found(jobs.filter((job) => !isMissing(job)));
+      for (const job of jobs.filter(isMissing))
+        await this.#missed(job, intervalMs).catch((error: unknown) =>
+          logger.warn(`Job ${job.id} has no message, but could not be ended`, { error }),
+        );
+    }
+  }
+
+  async #evidentlyAlive(jobs: readonly KeptJob[]): Promise<Set<string>> {
+    const { broker, config } = this.#ports;
+    const { keys } = this.#settings;
+    const instances = jobs.flatMap(({ record }) => record?.instance ?? []);
+    const fields = jobs.flatMap(({ record }) => record?.waiting?.parked?.field ?? []);
+    this.#members ??= new Members(broker, keys, config.celeriacLeaseSeconds);
+    const live = instances.length === 0 ? new Set<string>() : await this.#members.liveInstances(instances);
+    if (live === null) throw new IllegalStateError('the broker is unreachable');
+    const scores =
+      fields.length === 0 ? [] : ((await broker.command('ZMSCORE', keys.unackedIndex, ...fields)) as unknown[]);
+    const present = new Set<unknown>(fields.filter((_, i) => scores[i] !== null));
+    const isAlive = ({ record }: KeptJob): boolean =>
+      (record?.isIgnored !== true && live.has(record?.instance ?? '')) || present.has(record?.waiting?.parked?.field);
+    return new Set(jobs.filter(isAlive).map(({ id }) => id));
+  }
+
+  #isOwn({ record }: StoredJob): boolean {
+    return record?.broker === this.brokerId || record?.broker === this.#addressId;
+  }
+
+  #isForeign(job: StoredJob): boolean {
+    return job.record?.broker != null && !this.#isOwn(job);
+  }
+
+  async #found(jobs: readonly KeptJob[]): Promise<void> {
+    const { store } = this.#ports;
+    const changed = jobs.filter(({ record }) => record?.broker !== this.brokerId || record.missingSinceMs != null);
+    const note = async ({ id, record }: KeptJob): Promise<void> => {
+      if (record?.missingSinceMs != null) await store.redis.command('HDEL', store.keys.record(id), FIELD.missingSince);
+      if (record !== null) await store.setRecord(id, { broker: this.brokerId });
+    };
+    await Promise.all(changed.map(note));
+    await this.#kept.keep(changed);
+  }
+
+  async #missed(job: KeptJob, intervalMs: number): Promise<void> {
+    const { store, backend, broker, config } = this.#ports;
+    const { id, meta, record } = job;
+    if (this.#isForeign(job)) return;
+    // No process has ever seen its message, which may be at another broker. So it is left to its TTL.
+    if (!this.#isOwn(job)) return this.#kept.release(job);
+    if (record?.missingSinceMs == null) return store.setRecord(id, { missingSince: String(Date.now()) });
+    const missingMs = Date.now() - record.missingSinceMs;
+    if (missingMs < intervalMs) return;
+    // A Python manager has deleted the job.
+    if (meta === null) return this.#kept.release(job);
+    const message = await store.messageIfValid(id);
+    const task = await backend.metas.read(id, job.further).catch(() => null);
+    const status = STATUS_OF_STATE.get(task?.status ?? '');
+    if (task !== null && status !== undefined) {
+      // A revoke, a dead letter or a Python worker has stored the outcome.
+      const ending = { status, startedAt: null, completedAt: task.dateDone ?? nowIso() };
+      for (const old of await continuedJobs(store, id, message?.headers ?? {}, ownerOf(job))) {
+        const { result, traceback } = task;
+        await backend.store({ taskId: old, state: task.status, result, traceback, children: [] });
+        await closeJob(store, old, ending);
+      }
+      return closeJob(store, id, ending);
+    }
+    if (readStatus(meta.status) === 'cancelled') return finishIdleJob(this.#ports, id, message, CANCELLED);
+    // Its replacement may be a canvas, whose last task gets the job's id only when it is sent.
+    if (record.isIgnored === true) return this.#kept.release(job);
+    const queue = record.waiting?.parked?.queue ?? message?.routingKey ?? '';
+    const python = await pythonConsumers(broker, this.#settings.keys, queue, config.celeriacNeighbourMemory);
+    if (python.length > 0 && missingMs < PYTHON_RUN_SECONDS * 1000) return;
+    await failLostJob(this.#ports, id, message, 'is gone, for example because its queue was purged');
+  }
+}
+
+/** Returns true for a job that can go on only through a message. A successor may have no record until that arrives. */
+export function needsMessage({ record, meta }: StoredJob): boolean {
+  if (record === null) return true;
+  // Older Python managers pause a job by revoking its message.
+  const isPaused = record.shelvedAt !== null || meta?.paused === true;
+  return !record.hasEnded && record.resumedAs === null && !isPaused && record.isSent;
+}
+
+/** Fails a job so that it can be resumed. @param fate - what has happened to its message */
+export async function failLostJob(
+  ports: IdleJobPorts & { readonly logger: Logger },
+  id: string,
+  message: MessageRecord | null,
+  fate: string,
+): Promise<void> {
+  const text = `The message of job ${id} ${fate}. Resume the job to go on from its steps, or restart it if it has none`;
+  ports.logger.error(text);
+  await finishIdleJob(ports, id, message, { state: FAILURE, exception: toWireException(new IllegalStateError(text)) });
+}

@@ -1,0 +1,16 @@
+-- The lifetime of a job's keys (../lifetime.ts).
+
+-- Adds a job to the set of kept jobs, whose score is the time of its last check in Unix milliseconds. The score of a
+-- member changes too, which tells a check in progress that it has read an outdated job. It must not rise, or a job that
+-- starts often would never be checked.
+local function keep_job(index, id, now_ms)
+  now_ms = now_ms or redis.call('TIME')[1] .. '000'
+  if redis.call('ZADD', index .. 'kept', 'NX', now_ms, id) == 0 then redis.call('ZINCRBY', index .. 'kept', -1, id) end
+end
+
+-- Sets fields of a record, and extends its TTL unless it is kept.
+local function set_fields(record, seconds, ...)
+  local ttl = redis.call('TTL', record)
+  redis.call('HSET', record, ...)
+  if ttl ~= -1 and ttl < tonumber(seconds) then redis.call('EXPIRE', record, seconds) end
+end

@@ -1,0 +1,160 @@
+/**
+ * Checks the kept jobs (lifetime.ts). Workers and managers take turns, and each turn takes the jobs that have waited
+ * longest for their check. A check keeps or releases the job, renews what it needs (renewals.ts), and looks for its
+ * message (lost-jobs.ts). A process may die at any point of a turn, because the next check of each job does it all again.
+ */
+import type { Config } from '../../../config/config.ts';
+import { isOutage } from '../../../redis/base/classify-error.ts';
+import { periodic } from '../../../util/async/periodic.ts';
+import { lastSuccessor } from './current-job.ts';
+import { KeptJobs, type KeptJob } from './lifetime.ts';
+import { LostJobs, needsMessage, type LostJobsPorts } from './lost-jobs.ts';
+import { Renewals } from './renewals.ts';
+import type { JobStatus } from './status.ts';
+import { parseTimestamp } from './store.ts';
+
+const MAX_TURN_SECONDS = 60;
+const MIN_TURN_SECONDS = 0.25;
+const MAX_CHECK_SECONDS = 300;
+/** Shortest time for which a message must be missing. A job has none for a moment when it is sent or parked. */
+const MIN_MISSING_MS = 2000;
+/** A turn takes more jobs only if it must, so the checks of a large set become rarer instead of dearer. */
+const JOBS_PER_TURN = 1000;
+const PAGE_SIZE = 100;
+const MAX_ADOPTION_SECONDS = 3600;
+const UNFINISHED: readonly JobStatus[] = ['running', 'paused', 'resumed'];
+
+/** Returns the shortest lifetime of the keys that a check renews, or from which it removes a TTL. */
+function shortestLifetime(config: Config): number {
+  const { resultExpires, resultFailureExpires, resultChordExpires } = config;
+  const lifetimes = [resultExpires, resultFailureExpires, resultChordExpires];
+  return Math.min(
+    config.celeriacJobMetaExpires,
+    config.celeriacCheckpointExpires,
+    ...lifetimes.map((each) => each || Infinity),
+  );
+}
+
+export function turnSeconds(config: Config): number {
+  return Math.max(MIN_TURN_SECONDS, Math.min(shortestLifetime(config) / 8, MAX_TURN_SECONDS));
+}
+
+export class Upkeep {
+  readonly #ports: LostJobsPorts;
+  readonly #kept: KeptJobs;
+  readonly #lost: LostJobs;
+  readonly #lifetimeMs: number;
+  readonly #turnMs: number;
+  /** Minimum time between two checks of a job. */
+  readonly #checkMs: number;
+
+  constructor(ports: LostJobsPorts) {
+    this.#ports = ports;
+    this.#kept = new KeptJobs(ports.store, ports.backend);
+    this.#lost = new LostJobs(ports, this.#kept);
+    this.#lifetimeMs = shortestLifetime(ports.config) * 1000;
+    this.#turnMs = turnSeconds(ports.config) * 1000;
+    this.#checkMs = Math.ceil(Math.min(this.#lifetimeMs / 4, MAX_CHECK_SECONDS * 1000));
+  }
+
+  get brokerId(): string {
+    return this.#lost.brokerId;
+  }
+
+  /** Runs until the signal is aborted, and never rejects. The first turn is at once, for processes that live briefly. */
+  async run(signal: AbortSignal): Promise<void> {
+    const report = (error: unknown): void => {
+      const level = signal.aborted || isOutage(error) ? 'debug' : 'warn';
+      this.#ports.logger[level]('Unfinished jobs could not be checked', { error });
+    };
+    await this.turn(signal).catch(report);
+    await periodic(this.#turnMs / 1000, signal, () => this.turn(signal), report);
+  }
+
+  /** Does nothing if any process of this broker has just had its turn. */
+  async turn(signal: AbortSignal): Promise<void> {
+    const { redis, keys } = this.#ports.store;
+    const sets = [...UNFINISHED, 'failed'].map((status) => keys.index('status', status));
+    if ((await redis.command('EXISTS', keys.index('kept'), ...sets)) === 0) return;
+    await this.#lost.identifyBroker();
+    const marker = keys.upkeep('turn', this.brokerId);
+    if ((await redis.command('SET', marker, '1', 'PX', Math.floor(this.#turnMs * 0.85), 'NX')) === null) return;
+    const dueMs = Date.now() - this.#checkMs;
+    await this.#adopt('unfinished', UNFINISHED, Math.min(this.#lifetimeMs / 4, MAX_ADOPTION_SECONDS * 1000), signal);
+    // There may be very many, and a job that fails later has been adopted before.
+    await this.#adopt('failed', ['failed'], keys.settings.metaSeconds * 1000, signal);
+    // Each job is checked three times within the shortest lifetime.
+    const quota = Math.max(JOBS_PER_TURN, (3 * (await this.#kept.size()) * this.#turnMs) / this.#lifetimeMs);
+    for (let checked = 0; checked < quota && !signal.aborted; checked += PAGE_SIZE) {
+      const jobs = await this.#kept.claim(dueMs, PAGE_SIZE);
+      await this.#checkAll(jobs);
+      if (jobs.length < PAGE_SIZE) break;
+    }
+    await this.#lost.search(Math.max(this.#checkMs, MIN_MISSING_MS), signal);
+  }
+
+  async #adopt(name: string, statuses: readonly JobStatus[], everyMs: number, signal: AbortSignal): Promise<void> {
+    const { redis, keys } = this.#ports.store;
+    const marker = keys.upkeep('adopted', name);
+    if ((await redis.command('EXISTS', marker)) === 1) return;
+    for (const status of statuses) await this.#kept.adopt(status, Date.now() - this.#checkMs - this.#turnMs, signal);
+    await redis.command('SET', marker, '1', 'PX', Math.ceil(everyMs));
+  }
+
+  async #checkAll(jobs: readonly KeptJob[]): Promise<void> {
+    const renewals = new Renewals(this.#ports);
+    const check = (job: KeptJob): Promise<boolean> =>
+      this.#check(job, renewals).catch((error: unknown) => {
+        if (isOutage(error)) throw error;
+        this.#ports.logger.warn(`Job ${job.id} could not be checked`, { error });
+        return false;
+      });
+    const verdicts = await Promise.all(jobs.map(check));
+    const living = jobs.filter((_, i) => verdicts[i]);
+    // A job of an earlier release loses its TTL only once its message is found, because nothing else could end it.
+    await this.#kept.keep(living.filter((job) => job.record?.broker != null || !needsMessage(job)));
+    await renewals.renew();
+    await this.#lost.check(living.filter(needsMessage));
+  }
+
+  /** Returns true if the job's keys must not expire. */
+  async #check(job: KeptJob, renewals: Renewals): Promise<boolean> {
+    const { id, record } = job;
+    if (record?.resumedAs != null) return this.#checkFormerId(job);
+    if (record?.hasEnded === true) {
+      if (record.endedAs !== 'failed' || !(await renewals.addChildren(id))) await this.#kept.release(job);
+      return false;
+    }
+    if (!(await this.#isUnfinished(job))) {
+      await this.#kept.release(job);
+      return false;
+    }
+    await Promise.all([renewals.addChildren(id), renewals.addChords(job)]);
+    return true;
+  }
+
+  /** Returns true for a job that has started or is shelved, and for a successor, which has steps before it starts. */
+  async #isUnfinished({ id, record, meta, further }: KeptJob): Promise<boolean> {
+    if (record === null) return this.#ports.store.hasProgress(id);
+    // A Python manager deletes a job by deleting its meta and its state.
+    if (record.shelvedAt !== null) return meta !== null || further !== null;
+    return record.startedAt !== null || meta?.resumed_from != null || meta?.original_job_id != null;
+  }
+
+  async #checkFormerId(job: KeptJob): Promise<boolean> {
+    const { store } = this.#ports;
+    const { last, isSent } = await lastSuccessor(store, job);
+    const { record } = last;
+    if (record === null ? !isSent || (await store.hasProgress(last.id)) : !record.hasEnded) {
+      // A manager of an earlier release has not added the successor.
+      if (isSent) await this.#kept.add([last.id], Date.now());
+      return true;
+    }
+    if (record?.endedAs === 'failed') return true;
+    // The successor has expired or was deleted, so a failed job has only the rest of its own retention.
+    const endedMs = record === null ? parseTimestamp(job.record?.endedAt) : null;
+    const elapsed = Math.floor((Date.now() - (endedMs ?? Date.now())) / 1000);
+    await this.#kept.release(job, Math.max(1, store.keys.settings.metaSeconds - elapsed));
+    return false;
+  }
+}
