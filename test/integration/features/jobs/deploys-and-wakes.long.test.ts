@@ -128,6 +128,34 @@ describe('a replay', () => {
     expect(lines.filter((line) => line.includes('next'))).toHaveLength(1);
   });
 
+  test('of 3,000 cycles takes hardly more Redis commands than one of 100', async () => {
+    const lines = await deploy(async (task, cycles) => {
+      for (let n = -cycles; ; n += 1) {
+        task.log.info(`cycle ${n}`);
+        await (n < 0 ? task.step(`cycle ${n}`, () => n) : task.waitFor(`cycle ${n}`));
+      }
+    });
+    const commands = async (): Promise<number> =>
+      Number(/total_commands_processed:(\d+)/u.exec(String(await api.app.broker.command('INFO', 'stats')))?.[1]);
+    async function costOfWake(cycles: number): Promise<number> {
+      const id = await manager.createJob('job', { args: [cycles] });
+      const suspended = (n: number) =>
+        until('the suspension', () => lines.some((line) => line.includes(id) && line.includes(`"cycle ${n}"`)));
+      await suspended(0);
+      const costs = [];
+      for (let n = 0; n < 8; n += 1) {
+        const before = await commands();
+        await manager.sendToJob(id, `cycle ${n}`, n);
+        await suspended(n + 1);
+        costs.push((await commands()) - before);
+      }
+      // The worker's own periodic commands fall into some of the wakes.
+      return Math.min(...costs);
+    }
+    const short = await costOfWake(100);
+    expect(await costOfWake(3000)).toBeLessThan(1.2 * short);
+  });
+
   test('after a retry repeats only the lines from the failed step on', async () => {
     await deploy(
       async (task) => {
