@@ -21,7 +21,15 @@ import {
   type StatefulResult,
 } from '../features/jobs/run/lists/process-items.ts';
 import { ResumableRun } from '../features/jobs/run/resumable-run.ts';
-import { callWork, sleepWork, stepWork, valueWork, type WaitOptions } from '../features/jobs/run/steps/step-work.ts';
+import type { StepOptions } from '../features/jobs/run/steps/step-retry.ts';
+import {
+  callWork,
+  sleepWork,
+  stepWork,
+  valueWork,
+  type WaitForOptions,
+  type WaitOptions,
+} from '../features/jobs/run/steps/step-work.ts';
 import { mayBeReplay } from '../features/jobs/run/quiet-replay.ts';
 import type { JobKeys } from '../features/jobs/store/keys.ts';
 import { waitsOf } from '../protocol/waits.ts';
@@ -127,10 +135,11 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
    * running, and an unfinished one runs again. If it has thrown, it throws the same error again until the next retry. A job can pause at the start of a step.
    *
    * @param name - identifies the step in later runs. A run can use each name once, but may start a step again that threw.
+   * @param options - make the step retry by itself. Its delays are waits, and it uses none of the task's retries.
    * @returns the result as it is read back from JSON, in the first run too.
    * @throws EncodeError if the result cannot be serialized or exceeds 8 MiB, IllegalStateError if the name is used twice.
    */
-  step<Result>(name: string, work: () => Result | PromiseLike<Result>): Promise<Result>;
+  step<Result>(name: string, work: () => Result | PromiseLike<Result>, options?: StepOptions): Promise<Result>;
   /**
    * Like {@link call}, but the step throws a snooze when the run is suspended.
    * @deprecated Use `call()`. Note that no `catch` or `finally` block runs when that suspends the run.
@@ -140,8 +149,8 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
   /** @deprecated Use `call()`. Note that no `catch` or `finally` block runs when that suspends the run. */
   // oxlint-disable-next-line typescript/unified-signatures -- a union would keep the result from being inferred
   step<Result>(name: string, signature: AnySignature): Promise<Result>;
-  step<Result>(name: string, work: (() => unknown) | AnySignature): Promise<Result> {
-    return this.#run.steps.step<Result>(name, () => stepWork(name, work));
+  step<Result>(name: string, work: (() => unknown) | AnySignature, options?: StepOptions): Promise<Result> {
+    return this.#run.steps.step<Result>(name, () => stepWork(name, work, options));
   }
 
   /**
@@ -174,7 +183,12 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
    *
    * @throws TimeoutError, or IllegalStateError if the task is not a job.
    */
-  waitFor<Value = unknown>(name: string, options?: WaitOptions): Promise<Value> {
+  waitFor<Value = unknown>(name: string, options?: WaitOptions): Promise<Value>;
+  /** Returns null at the timeout, instead of throwing. */
+  waitFor<Value = unknown>(name: string, options: WaitForOptions<null>): Promise<Value | null>;
+  /** Returns the default at the timeout, instead of throwing. If it has another type, name both: `waitFor<Vote, 'none'>`. */
+  waitFor<Value = unknown, Default = Value>(name: string, options: WaitForOptions<Default>): Promise<Value | Default>;
+  waitFor<Value>(name: string, options?: WaitOptions): Promise<Value> {
     return this.#run.steps.step<Value>(name, () => valueWork(this, name, options));
   }
 

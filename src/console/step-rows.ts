@@ -43,7 +43,7 @@ export function timelineOf(
   const add = (step: Step, parent?: StepRow): void => {
     if (added.has(step)) return;
     added.add(step);
-    const isWait = step.kind !== undefined || step.task_id !== undefined;
+    const isWait = (step.kind ?? step.task_id ?? step.retry_at) !== undefined;
     const isOpen = step.state === 'running';
     const startMs = Date.parse(step.started_at ?? '') || null;
     const soFar = isLive && startMs !== null ? Math.max(0, nowMs - startMs) / 1000 : null;

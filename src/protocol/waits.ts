@@ -21,6 +21,8 @@ export interface WaitingStep {
   readonly kind: 'call' | 'sleep' | 'value';
   /** For a call, the id of the other task. */
   readonly taskId?: string;
+  /** True if the sleep is the delay before the next attempt of a step with retries. */
+  readonly isRetry?: true;
   /** When the sleep ends or the wait times out, in ISO 8601. Null if it has no timeout. */
   readonly until: string | null;
 }

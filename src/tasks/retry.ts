@@ -33,6 +33,17 @@ export function backoffSeconds(
   return backoff.jitter ? Math.floor(random() * (countdown + 1)) : countdown;
 }
 
+/** Returns the delay of `retryBackoff` in seconds, or null if that option is off. */
+export function backoffOf(
+  options: Pick<ResolvedTaskOptions, 'retryBackoff' | 'retryBackoffMax' | 'retryJitter'>,
+  retries: number,
+): number | null {
+  const { retryBackoff, retryBackoffMax, retryJitter: jitter } = options;
+  if (retryBackoff === false || retryBackoff === 0) return null;
+  const factor = Math.trunc(Math.max(1, Number(retryBackoff)));
+  return backoffSeconds({ factor, maximum: Math.trunc(retryBackoffMax), jitter }, retries);
+}
+
 const finalErrors = new WeakSet<object>();
 
 /** Marks an error that another attempt would only throw again, so that `autoretryFor` does not apply to it. */
@@ -46,15 +57,10 @@ export function withoutAutoretry<Thrown extends Error>(error: Thrown): Thrown {
  * are left. CircuitOpenError is retried too, like the errors that opened the breaker.
  */
 export function autoretry(context: TaskContext, options: ResolvedTaskOptions, error: unknown): Retry | undefined {
-  const { autoretryFor, dontAutoretryFor, retryBackoff, retryBackoffMax, retryJitter } = options;
+  const { autoretryFor, dontAutoretryFor } = options;
   if (!isOneOf(error, [...autoretryFor, CircuitOpenError]) || isOneOf(error, dontAutoretryFor)) return undefined;
   if (finalErrors.has(error as object)) return undefined;
-  const factor = Math.trunc(Math.max(1, Number(retryBackoff)));
-  const maximum = Math.trunc(retryBackoffMax);
-  const countdown =
-    retryBackoff === false || retryBackoff === 0
-      ? null
-      : backoffSeconds({ factor, maximum, jitter: retryJitter }, context.request.retries);
+  const countdown = backoffOf(options, context.request.retries);
   try {
     const asked = { exc: error, countdown, maxRetries: context.maxRetriesOfCall, throw: false };
     return requestRetry(context.name, context, context.request, asked);

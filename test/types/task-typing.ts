@@ -236,3 +236,14 @@ export async function resources(self: TaskContext<App>): Promise<void> {
   const saved = await self.checkpoint.load<{ index: number }>();
   proof<Same<typeof saved, { index: number } | null>>();
 }
+
+export async function defaults(self: TaskContext<App>): Promise<void> {
+  const isPaid = await self.waitFor<boolean>('paid', { timeout: 60, default: false });
+  proof<Same<typeof isPaid, boolean>>();
+  const vote = await self.waitFor<{ by: string }>('vote', { timeout: 60, default: null });
+  proof<Same<typeof vote, { by: string } | null>>();
+  const count = await self.waitFor<number, 'none'>('count', { timeout: 60, default: 'none' });
+  proof<Same<typeof count, number | 'none'>>();
+  // @ts-expect-error -- a default needs a timeout
+  await self.waitFor('paid', { default: false });
+}

@@ -247,12 +247,12 @@ function formatJob({ jobId, status, createdAt, taskName, jobType, userId, waitin
 }
 
 function formatWaiting({ steps, until }: JobWaiting, maxSteps = Infinity): string {
-  const named = steps.slice(0, maxSteps).map(({ name, kind }) => `${name} (${kind})`);
+  const named = steps.slice(0, maxSteps).map(({ name, kind, isRetry }) => `${name} (${isRetry ? 'retry' : kind})`);
   const names = [...named, ...(steps.length > maxSteps ? ['...'] : [])].join(', ');
   return printable(`waiting: ${names || 'for its next attempt'}${until === null ? '' : `, until ${until}`}`);
 }
 
-function formatStep({ name, state, attempts, duration, error, taskId, until }: JobStep): string {
+function formatStep({ name, state, attempts, duration, error, taskId, until, retryAt }: JobStep): string {
   const parts = [
     name.padEnd(16),
     state.padEnd(11),
@@ -260,6 +260,7 @@ function formatStep({ name, state, attempts, duration, error, taskId, until }: J
     duration === null ? '' : `${duration}s`,
     ...(taskId === undefined ? [] : [`task=${taskId}`]),
     ...(until === undefined || state !== 'running' ? [] : [`until=${until}`]),
+    ...(retryAt === undefined ? [] : [`retry_at=${retryAt}`]),
     error ?? '',
   ];
   return printable(parts.join('  ').trimEnd());

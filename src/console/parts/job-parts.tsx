@@ -23,7 +23,7 @@ export function waitText(job: Job, { waits_for: kind, waiting_step: name }: Rout
   const until =
     first.until === null ? '' : `${first.kind === 'sleep' ? '' : ', at most'} until ${absolute(first.until)}`;
   const more = steps.length === 1 ? '' : `. ${steps.length === 2 ? 'Another step waits' : 'Other steps wait'} too`;
-  return `${WAITS[first.kind]} in step "${first.name}"${until}${more}`;
+  return `${first.is_retry ? 'Waits for the next attempt' : WAITS[first.kind]} in step "${first.name}"${until}${more}`;
 }
 
 export function Progress({ job: { progress, status }, note }: { job: Job; note?: string | null }) {

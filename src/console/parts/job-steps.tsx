@@ -113,10 +113,14 @@ export function JobSteps({ job, childJobs }: { job: Job; childJobs: readonly str
 const isFailedCall = ({ step }: StepRow): boolean => step.state === 'failed' && step.task_id !== undefined;
 
 function Remarks({ row: { step, state }, childJobs }: { row: StepRow; childJobs: readonly string[] }) {
-  const { kind, until, attempts, task_id: child } = step;
+  const { kind, until, attempts, retry_at: retryAt, task_id: child } = step;
   const deadline = state === 'waiting' && until != null && `until ${absolute(until)}`;
   const wait = kind === 'value' ? 'wait for a value' : kind === 'sleep' && 'sleep';
-  const remarks = [wait, deadline, attempts > 1 && `${count(attempts)} attempts`].filter(Boolean).join(' · ');
+  const retry =
+    state === 'waiting' && retryAt !== undefined && `attempt ${count(attempts + 1)} at ${absolute(retryAt)}`;
+  const remarks = [wait, deadline, retry || (attempts > 1 && `${count(attempts)} attempts`)]
+    .filter(Boolean)
+    .join(' · ');
   return (
     <>
       {child !== undefined && <ChildLink id={child} isJob={childJobs.includes(child)} />}{' '}

@@ -27,6 +27,7 @@ const waitingSteps = z.array(
     name: z.string(),
     kind: waitKind,
     task_id: z.string().optional().describe('For a call, the id of the other task'),
+    is_retry: z.literal(true).optional().describe('Set if the sleep is the delay before the next attempt of the step'),
     until: nullableString.describe('When the sleep ends or the wait times out'),
   }),
 );
@@ -58,6 +59,7 @@ export const JobDocument = z
           kind: waitKind.optional().describe('What the step waits for. Absent for a function'),
           started_at: z.string().optional().describe('When the last attempt started'),
           until: z.string().optional().describe('When the sleep ends or the wait times out'),
+          retry_at: z.string().optional().describe('If the step waits for its next attempt, when that is due'),
           parent: z.string().optional().describe('The name of the step around this one'),
         }),
       )

@@ -1,7 +1,7 @@
 /** Schemas of the requests to the `/jobs` routes, and the conversion of a job to its JSON form. */
 import { z } from 'zod';
 import { JOB_STATUSES } from '../../features/jobs/store/status.ts';
-import { WAIT_KINDS } from '../../protocol/waits.ts';
+import { WAIT_KINDS, type WaitingStep } from '../../protocol/waits.ts';
 import type { Job } from '../job.ts';
 import { CURSOR } from '../list.ts';
 import { anyObject, type JobDocument } from './documents.ts';
@@ -117,12 +117,13 @@ export function toJson(job: Job): z.output<typeof JobDocument> {
     eta: job.eta,
     progress: job.progress,
     result: job.result ?? null,
-    steps: (job.steps ?? []).map(({ startedAt, ...step }) => ({
+    steps: (job.steps ?? []).map(({ startedAt, retryAt, ...step }) => ({
       ...withTaskId(step),
       ...(startedAt === undefined ? {} : { started_at: startedAt }),
+      ...(retryAt === undefined ? {} : { retry_at: retryAt }),
     })),
     start_version: job.startVersion ?? null,
-    waiting: job.waiting == null ? null : { steps: job.waiting.steps.map(withTaskId), until: job.waiting.until },
+    waiting: job.waiting == null ? null : { steps: job.waiting.steps.map(waitDocument), until: job.waiting.until },
     result_omitted: job.isResultOmitted === true,
     error: job.error,
     metadata: job.metadata,
@@ -135,6 +136,10 @@ export function toJson(job: Job): z.output<typeof JobDocument> {
     worker: job.worker,
     problems: [...job.problems],
   };
+}
+
+function waitDocument({ isRetry, ...step }: WaitingStep) {
+  return { ...withTaskId(step), ...(isRetry && { is_retry: isRetry }) };
 }
 
 function withTaskId<Step extends { readonly taskId?: string }>({ taskId, ...step }: Step) {

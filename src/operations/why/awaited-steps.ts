@@ -22,7 +22,8 @@ export async function withAwaitedSteps(ports: OperationsPorts, found: Whereabout
   return { ...found, summary: [found.summary, ...sentences].join(' '), advice };
 }
 
-function describeWait({ kind, taskId, until }: WaitingStep): string {
+function describeWait({ kind, taskId, isRetry, until }: WaitingStep): string {
+  if (isRetry) return `has failed, and is retried at ${until ?? ''}`;
   if (kind === 'sleep') return `sleeps until ${until ?? ''}`;
   return `waits for ${kind === 'call' ? `task ${taskId ?? ''}` : 'a value'}${until === null ? '' : `, until ${until} at the latest`}`;
 }

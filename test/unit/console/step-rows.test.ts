@@ -30,6 +30,11 @@ test('every step is shown, even if its parent is no longer on record or the pare
   expect(outline(steps)).toEqual(['orphan', 'a', '-b']);
 });
 
+test('a step waits for its next attempt, even while another one works', () => {
+  const retried = step('mail', { state: 'running', error: 'Error: 503', retry_at: at(200) });
+  expect(timeline([retried]).rows).toMatchObject([{ state: 'waiting' }]);
+});
+
 test('an open step lasts until now, unless its job has failed', () => {
   const open = { state: 'running', duration: null, started_at: at(20) } as const;
   const steps = [step('done', { started_at: at(10) }), step('work', open), step('nap', { ...open, kind: 'sleep' })];

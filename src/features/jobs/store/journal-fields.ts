@@ -55,6 +55,10 @@ export interface StepNotes {
   readonly calls: readonly ChildCall[];
   /** The last call that has failed. Unlike `calls`, it outlasts a retry. */
   readonly former: FormerCall;
+  /** Set from the first failed attempt of a step with retries until its outcome. `atMs` is when the next is due. */
+  readonly retry: { readonly retries: number; readonly atMs: number; readonly after: number };
+  /** Set once the record of a step that has run beside others is pushed out. */
+  readonly place: Place & { readonly parent?: string | undefined };
   /** Set if the function has returned a result that cannot be stored. It outlasts a retry. */
   readonly unstored: { readonly parentId: string; readonly message: string };
   /** Set for a wait whose result was deleted with its item, although its value stays. */
@@ -72,6 +76,8 @@ export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
   failures: 'celeriac:failures:',
   calls: 'celeriac:calls:',
   former: 'celeriac:former:',
+  retry: 'celeriac:retry:',
+  place: 'celeriac:place:',
   unstored: 'celeriac:unstored:',
   received: 'celeriac:received:',
   reports: 'celeriac:reports:',
@@ -91,7 +97,7 @@ export interface JobStep {
   readonly attempts: number;
   /** Seconds that the last attempt took, including its waits, or null if its end was not recorded. */
   readonly duration: number | null;
-  /** The error of a failed step, as `Type: message`. Null for other steps, and once the job is completed. */
+  /** The error of a failed step, or of one that waits for its next attempt, as `Type: message`. Null for other steps, and once the job is completed. */
   readonly error: string | null;
   /** For a step that runs another task, the id of its last call. */
   readonly taskId?: string;
@@ -101,19 +107,27 @@ export interface JobStep {
   readonly startedAt?: string;
   /** When the sleep ends or the wait times out, in ISO 8601. */
   readonly until?: string;
+  /** If a step with retries waits for its next attempt, when that is due, in ISO 8601. */
+  readonly retryAt?: string;
   /** The name of the step around this one. */
   readonly parent?: string;
 }
 
-export interface StepRecord extends JobStep {
-  /** The position of the step's end among those of all steps. */
-  readonly order?: number;
+/** Where a step stands among the outcomes of all steps, which are numbered as they end. */
+export interface Place {
+  /** The number of its own outcome. */
+  readonly order?: number | undefined;
+  /** The last number when it started. An outcome leaves it out if no other step ran beside it. */
+  readonly after?: number | undefined;
+}
+
+export interface StepRecord extends JobStep, Place {
   /** True for a function whose run was suspended while it waited. The next run continues its attempt. */
   readonly isSuspended?: true;
 }
 
-/** A wait that has begun. Times are in Unix milliseconds. */
-export interface OpenWaitNote {
+/** A wait that has begun. Times are in Unix milliseconds. It has its order early if it has ended while no run was there. */
+export interface OpenWaitNote extends Place {
   readonly kind: WaitingStep['kind'];
   readonly sinceMs: number;
   readonly untilMs: number | null;
@@ -134,14 +148,15 @@ export interface Attempt {
   readonly parentId?: string;
 }
 
-export interface StepFailure extends Attempt {
-  readonly order?: number;
+export interface StepFailure extends Attempt, Place {
+  /** Null unless it is a timeout of `waitFor`: `last` until a step or list has started after it (run/outcomes/timeouts.ts). */
+  readonly timeout?: 'last' | 'passed' | null;
   /** The thrown value (run/outcomes/stored-error.ts). */
   readonly error: unknown;
 }
 
 /** A call that a step has made to another task. Its attempt is that of the send, or of the failure. */
-export interface ChildCall extends Attempt {
+export interface ChildCall extends Attempt, Place {
   readonly id: string;
   /** False until the broker has confirmed the message. */
   readonly isSent: boolean;
@@ -157,7 +172,6 @@ export interface ChildCall extends Attempt {
   readonly failure?: 'timeout' | Pick<TaskMeta, 'status' | 'result' | 'traceback'>;
   /** True if that time was the step's own `timeout`, and not `result_expires`. */
   readonly isPastDeadline?: true;
-  readonly order?: number;
 }
 
 export interface FormerCall extends Pick<ChildCall, 'id' | 'hash' | 'isJoined'> {
@@ -170,18 +184,26 @@ interface JournalStore {
   readonly keys: JobKeys;
 }
 
+/** Returns the last order at a step's start. */
+export function startOf({ order = 1, after = order - 1 }: Place): number {
+  return after;
+}
+
 /** Returns true if the step waits for another task. */
 export function waitsForTask(step: JobStep): step is JobStep & { readonly taskId: string } {
   return step.state === 'running' && step.taskId !== undefined;
 }
 
 /** Returns a step as users see it. @param isRunning - true if a worker is running the step's job */
-export function shownStep({ order: _order, isSuspended, ...step }: StepRecord, isRunning: boolean): JobStep {
-  const isAlive = isRunning || isSuspended === true || step.kind !== undefined || waitsForTask(step);
+export function shownStep(
+  { order: _order, after: _after, isSuspended, ...step }: StepRecord,
+  isRunning: boolean,
+): JobStep {
+  const isAlive = isRunning || isSuspended === true || (step.kind ?? step.retryAt) !== undefined || waitsForTask(step);
   return step.state === 'running' && !isAlive ? { ...step, state: 'interrupted' } : step;
 }
 
-/** Returns null for a missing or damaged record. Records are only displayed, and do not decide what runs. */
+/** Returns null for a missing or damaged record. A record never decides whether its step runs, only the order of a replay. */
 export function parseStep(text: string | null): StepRecord | null {
   try {
     const step = JSON.parse(text ?? 'null') as StepRecord | null;

@@ -1,7 +1,10 @@
 /** Jobs that wait for a time, a value or a child, together with the other features. */
 import { beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { Celeriac, circuitBreaker, TaskHandler, TimeoutError, type JobManager } from '../../../../src/index.ts';
 import { SUSPEND } from '../../../../src/broker/holding/scripts.ts';
 import { WAIT } from '../../../../src/features/jobs/store/scripts.ts';
@@ -16,6 +19,7 @@ import { until } from '../../../support/until.ts';
 import { testWorker } from '../../../support/worker.ts';
 
 const server = useRedis();
+const CLI = join(import.meta.dirname, '../../../../dist/cli/main.js');
 const JOB = { bind: true, job: true } as const;
 let api: JobApi;
 let app: Celeriac;
@@ -127,6 +131,44 @@ describe('a suspended job', () => {
     if (when === 'before') await endWaitAt(Date.now());
     release.resolve(undefined);
     expect([isAwaited, await resultOf(id)]).toEqual(expected);
+  });
+
+  test('shows the attempt, the last error and the next time of a step with retries, and uses no retry of its task', async () => {
+    const job = app.task('job', { ...JOB, maxRetries: 0 }, (task) =>
+      task.step('mail', () => Promise.reject(new RangeError('503')), { maxRetries: 1, defaultRetryDelay: 3600 }),
+    );
+    await work();
+    const { id } = await job.delay();
+    await parked();
+    const { steps, waiting } = await manager.getJob(id);
+    const step = { name: 'mail', state: 'running', attempts: 1, error: 'RangeError: 503' };
+    expect(steps).toMatchObject([{ ...step, retryAt: waiting?.until }]);
+    expect((await api.ask(keyOf('root'), 'GET', `/jobs/${id}`)).body).toMatchObject({
+      steps: [{ ...step, retry_at: waiting?.until }],
+      waiting: { steps: [{ name: 'mail', kind: 'sleep', is_retry: true }] },
+    });
+    const url = app.config.brokerUrl as string;
+    const shown = await promisify(execFile)(process.execPath, [
+      CLI,
+      '-b',
+      url,
+      '--result-backend',
+      url,
+      'jobs',
+      'show',
+      id,
+    ]);
+    expect(shown.stdout).toMatch(/mail +running +attempts=1 .*retry_at=\S+ +RangeError: 503/u);
+    expect((await app.why(id)).summary).toContain('step "mail" has failed, and is retried at');
+
+    // The count outlasts the job's id.
+    await manager.pauseJob(id);
+    await until('the pause', async () => (await app.asyncResult(id).state()) === 'PAUSED');
+    const note = JSON.stringify({ retries: 1, atMs: 0, after: 0 });
+    await app.broker.command('HSET', `celeriac:job-results:${id}`, 'celeriac:retry:mail', note);
+    const next = await manager.resumeJob(id);
+    await expect(resultOf(next)).rejects.toThrow('503');
+    expect((await manager.getJob(next)).steps).toMatchObject([{ ...step, state: 'failed', attempts: 2 }]);
   });
 
   test('releases its permit, but keeps its unique key and its place in the order', async () => {

@@ -12,6 +12,7 @@ import {
   STEP_COUNT,
   STEP_PREFIX,
   VALUE_PREFIX,
+  type Place,
   type StepNotes,
   type StepRecord,
 } from '../../store/journal-fields.ts';
@@ -33,6 +34,9 @@ export class Journal {
   readonly #recorded = new Map<number, string>();
   readonly #results = new Map<string, string>();
   readonly #values = new Map<string, string>();
+  readonly #arrivals = new Map<string, number>();
+  /** The steps that this run has finished beside others, as long as they have a record and a result. */
+  readonly #overlapping = new Set<string>();
   readonly #notes: { readonly [Kind in Note]?: Map<string, StepNotes[Kind]> } = {};
   /** The names of the steps in each item, by its path. */
   readonly #items = new Map<string, Set<string>>();
@@ -98,6 +102,24 @@ export class Journal {
     for (const known of [this.#results, this.#items, this.#loops, ...Object.values(this.#notes)]) known.clear();
   }
 
+  /** Returns when a value came for an open wait, if that was before the journal was read, and otherwise 0. */
+  arrivalOf(name: string): number {
+    return this.#arrivals.get(name) ?? 0;
+  }
+
+  get lastOrder(): number {
+    return this.#lastOrder;
+  }
+
+  /** The records of the latest steps. */
+  get steps(): StepRecord[] {
+    return Array.from(this.#records.values(), ({ step }) => step);
+  }
+
+  placeOf(name: string): StepNotes['place'] {
+    return this.stepOf(name) ?? this.#notes.place?.get(name) ?? {};
+  }
+
   /** Numbers the ends of steps, for their replay. */
   nextOrder(): number {
     return (this.#lastOrder += 1);
@@ -154,6 +176,7 @@ export class Journal {
     // The announcement of the step's start may have been lost.
     if (item !== undefined) changes.push([NOTE_PREFIXES.item + step.name, item]);
     if (result !== undefined) changes.push([RESULT_PREFIX + step.name, result]);
+    if (result !== undefined && step.after !== undefined) this.#overlapping.add(step.name);
     return this.#write(loops.length === 0 ? changes : changes.concat(loops.flatMap((path) => this.#drop(path))));
   }
 
@@ -192,6 +215,7 @@ export class Journal {
       const record = this.stepOf(name);
       const isReceived = record?.kind === 'value' && record.state === 'completed';
       this.#results.delete(name);
+      this.#overlapping.delete(name);
       changes.push([RESULT_PREFIX + name, undefined]);
       // The owner stays, so that a name that was used twice keeps failing.
       for (const kind of NOTES) if (kind !== 'owner') changes.push(...this.#setNote(kind, name, undefined));
@@ -210,9 +234,20 @@ export class Journal {
     const changes: Change[] = [[`${STEP_PREFIX}${index}`, JSON.stringify(step)]];
     const oldest = index - MAX_SHOWN_STEPS;
     if (known !== undefined || oldest < 0) return changes;
-    this.#records.delete(this.#recorded.get(oldest) ?? '');
-    this.#recorded.delete(oldest);
-    return [...changes, [`${STEP_PREFIX}${oldest}`, undefined]];
+    return [...changes, ...this.#evict(oldest)];
+  }
+
+  /** The place of an outcome moves into a note if it can decide a race, so steps that follow each other cost nothing. */
+  #evict(index: number): Change[] {
+    const name = this.#recorded.get(index) ?? '';
+    const { order, after, parent } = this.placeOf(name);
+    const hasOutcome =
+      this.#overlapping.delete(name) ||
+      [this.#results, this.#notes.failures, this.#notes.calls, this.#notes.wait].some((known) => known?.has(name));
+    this.#records.delete(name);
+    this.#recorded.delete(index);
+    const place = hasOutcome && after !== undefined ? this.#setNote('place', name, { order, after, parent }) : [];
+    return [[`${STEP_PREFIX}${index}`, undefined], ...place];
   }
 
   #keepRecord(index: number, step: StepRecord): void {
@@ -251,12 +286,11 @@ export class Journal {
     const { fields, isFlagged = false } = await this.#ports.progress.read();
     this.#pauseSigns.note(isFlagged, askedAt);
     for (const [field, text] of Object.entries(fields)) this.#readField(field, text);
-    const ends = [
-      [...this.#records.values()].map(({ step }) => step),
-      ...this.notes('failures').values(),
-      ...this.notes('calls').values(),
+    const places: Place[] = [
+      ...this.steps,
+      ...(['place', 'wait', 'failures', 'calls'] as const).flatMap((kind) => [...this.notes(kind).values()].flat()),
     ];
-    for (const { order = 0 } of ends.flat()) this.#lastOrder = Math.max(this.#lastOrder, order);
+    for (const { order = 0, after = 0 } of places) this.#lastOrder = Math.max(this.#lastOrder, order, after);
     await this.#ports.afterRead?.();
   }
 
@@ -270,6 +304,7 @@ export class Journal {
     else if (field === IDLE_FIELD) this.#idleMs = Number(text) || 0;
     else if (prefix === RESULT_PREFIX) this.#results.set(name, text);
     else if (prefix === VALUE_PREFIX) this.#values.set(name, text);
+    else if (prefix === ARRIVAL_PREFIX) this.#arrivals.set(name, Number(text));
     else if (prefix === LOOP_PREFIX) this.#fieldsOf(name.split('\n', 1)[0] ?? '').set(field, text);
     else if (prefix === STEP_PREFIX) {
       const step = parseStep(text);

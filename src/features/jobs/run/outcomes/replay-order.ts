@@ -1,30 +1,131 @@
 /**
- * Replays the outcomes of steps that run side by side in the order in which they first ended. A `Promise.race` then has
- * the same winner in every run, and a `Promise.all` the same first error.
+ * Hands the outcomes of steps that have run side by side to the handler in the order in which they first ended. A
+ * `Promise.race` then has the same winner in every run, and a `Promise.all` the same first error. That includes new outcomes,
+ * because a wait can end before the replay has come as far as the last run. Steps that follow each other are never held.
  */
+import { warnOnce, type ValueOwner } from '../../../../protocol/values/emptied.ts';
+import { startOf, type Place } from '../../store/journal-fields.ts';
+import type { Journal } from '../journal/journal.ts';
+import { MAX_HOLD_SECONDS, Turns, type Turn } from './turns.ts';
+
+/** A run that begins a wait has long noticed the waits that ended this much earlier, unless a deploy has removed them. */
+const MAX_UNNOTICED_MS = 5000;
 
 export class ReplayOrder {
-  #waiting: { readonly order: number; readonly resolve: () => void }[] = [];
-  #isSorted = true;
+  readonly #journal: Journal;
+  readonly #turns: Turns;
+  /** The expected outcomes inside each unfinished step. */
+  readonly #inside = new Map<string, Turn[]>();
+  #isPlanned = false;
 
-  /** Resolves after the code that follows each earlier outcome has run. @param order - undefined if it is not known */
-  async turn(order: number | undefined): Promise<void> {
-    if (order === undefined) return;
-    await new Promise<void>((resolve) => {
-      this.#isSorted = false;
-      if (this.#waiting.push({ order, resolve }) === 1) this.#schedule();
-    });
+  constructor(task: ValueOwner, journal: Journal) {
+    this.#journal = journal;
+    this.#turns = new Turns(({ name }) =>
+      warnOnce(
+        task,
+        `step "${name}" goes on after ${MAX_HOLD_SECONDS} seconds, although a step that ended before it was not replayed, so a race may get another winner. That is harmless if a deploy has removed that step. Otherwise put slow code into a step`,
+        'overdue turn',
+      ),
+    );
   }
 
-  /** A tick that a microtask has scheduled runs after all microtasks, but without a turn of a busy event loop. */
-  #schedule(): void {
-    queueMicrotask(() => process.nextTick(() => this.#next()));
+  get isPlanned(): boolean {
+    return this.#isPlanned;
   }
 
-  #next(): void {
-    if (!this.#isSorted) this.#waiting.sort((a, b) => b.order - a.order);
-    this.#isSorted = true;
-    this.#waiting.pop()?.resolve();
-    if (this.#waiting.length > 0) this.#schedule();
+  /**
+   * Notes which outcomes the handler will ask for. Call this once, when the journal is read.
+   * @param failuresOf - returns the stored failures that this run will throw again
+   */
+  plan(failuresOf: (name: string) => readonly Place[]): void {
+    this.#isPlanned = true;
+    const journal = this.#journal;
+    this.#orderDueWaits();
+    const endsOf = (name: string): readonly Place[] =>
+      journal.results.has(name) ? [...failuresOf(name), journal.placeOf(name)] : failuresOf(name);
+    // A step that has ended is replayed as a whole, and one that waits for its next attempt asks for nothing until then.
+    const hidesInside = (name: string): boolean =>
+      (endsOf(name).length > 0 && journal.stepOf(name)?.state !== 'running') ||
+      Date.now() < (journal.notes('retry').get(name)?.atMs ?? 0);
+    const stored = [journal.results, journal.notes('failures'), journal.notes('calls'), journal.notes('wait')];
+    const expected: Turn[] = [];
+    for (const name of new Set(stored.flatMap((each) => [...each.keys()]))) {
+      const around = this.#stepsAround(name);
+      if (around.some(hidesInside)) continue;
+      for (const place of [...endsOf(name), { order: journal.notes('wait').get(name)?.order }]) {
+        const turn = turnOf(name, place, journal.notes('item').get(name));
+        if (turn === undefined) continue;
+        expected.push(turn);
+        for (const outer of around) this.#inside.set(outer, append(this.#inside.get(outer), turn));
+      }
+    }
+    for (const turn of expected.sort((a, b) => b.order - a.order)) this.#turns.expect(turn);
   }
+
+  /** Resolves when the handler may get a stored outcome. */
+  async replay(name: string, place: Place, item: string | undefined): Promise<void> {
+    const turn = turnOf(name, place, item);
+    if (turn === undefined) return;
+    this.#dismissInside(turn);
+    await this.#turns.take(turn);
+  }
+
+  /**
+   * Call this when a step has got its order. Returns a function to call when its outcome is stored, which returns a promise
+   * unless the handler may get the outcome at once.
+   *
+   * @param takesTurn - true if the outcome could overtake another on its way through Redis, or be overtaken
+   */
+  noteEnd(turn: Turn, takesTurn: boolean): () => Promise<void> | undefined {
+    const turns = this.#turns;
+    this.#dismissInside(turn);
+    if (takesTurn) turns.expect(turn);
+    return () => (takesTurn || turns.isHeld(turn) ? turns.take(turn) : void turns.dismiss(turn));
+  }
+
+  /** Call this when the handler has ended. Returns the order of the last outcome that it has not asked for, or 0. */
+  release(): number {
+    return this.#turns.release();
+  }
+
+  /** Orders the sleeps and values that have ended while no run was there by their times, so that one in time beats its deadline. */
+  #orderDueWaits(): void {
+    const journal = this.#journal;
+    const open = [...journal.notes('wait')];
+    if (open.length < 2) return;
+    const fromMs = open.reduce((latest, [, { sinceMs }]) => Math.max(latest, sinceMs), 0) - MAX_UNNOTICED_MS;
+    const due = open
+      .filter(([, { kind, order }]) => kind !== 'call' && order === undefined)
+      .map(([name, wait]) => {
+        const arrivalMs = wait.kind === 'value' && journal.values.has(name) ? journal.arrivalOf(name) : Infinity;
+        return { name, wait, atMs: Math.min(Math.max(arrivalMs, wait.sinceMs), wait.untilMs ?? Infinity) };
+      })
+      .filter(({ atMs }) => atMs >= fromMs && atMs <= Date.now());
+    for (const { name, wait } of due.sort((a, b) => a.atMs - b.atMs))
+      // This write precedes those of the outcomes, which report an outage.
+      journal.saveNote('wait', name, { ...wait, order: journal.nextOrder() }).catch(() => undefined);
+  }
+
+  /** An outcome does not wait for steps inside it that its function has not asked for. */
+  #dismissInside({ name, order }: Turn): void {
+    for (const inner of this.#inside.get(name) ?? []) if (inner.order < order) this.#turns.dismiss(inner);
+  }
+
+  #stepsAround(name: string): string[] {
+    const around: string[] = [];
+    let { parent } = this.#journal.placeOf(name);
+    // After a deploy, two steps can each name the other as its parent.
+    for (; parent !== undefined && !around.includes(parent); { parent } = this.#journal.placeOf(parent))
+      around.push(parent);
+    return around;
+  }
+}
+
+function turnOf(name: string, place: Place, item: string | undefined): Turn | undefined {
+  return place.order === undefined ? undefined : { name, order: place.order, after: startOf(place), item };
+}
+
+function append(turns: Turn[] = [], turn: Turn): Turn[] {
+  turns.push(turn);
+  return turns;
 }

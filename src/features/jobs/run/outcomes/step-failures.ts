@@ -1,6 +1,6 @@
 /**
  * Makes a replay take the same path after a step has thrown: the nth start of a step throws its nth stored error without
- * running, and a further start runs it. child-calls.ts does the same for calls.
+ * running, and a further start runs it. waits/child-calls.ts does the same for calls. timeouts.ts says which errors outlast a retry.
  */
 import type { CoreApp } from '../../../../client/app.ts';
 import { resumedIds } from '../../../../protocol/job-message.ts';
@@ -8,14 +8,15 @@ import { warnOnce } from '../../../../protocol/values/emptied.ts';
 import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import type { ResolvedTaskOptions } from '../../../../tasks/options/table.ts';
 import type { TaskRequest } from '../../../../tasks/outcome/request.ts';
-import type { Attempt, StepFailure } from '../../store/journal-fields.ts';
+import type { Attempt, Place, StepFailure } from '../../store/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
 import { restoreError, storeError, type ErrorClass } from './stored-error.ts';
+import { causesOf, timeoutOf } from './timeouts.ts';
 
 /** The error with which an earlier run has seen this start of a step end. */
 export interface Replay {
   readonly error: unknown;
-  readonly order: number | undefined;
+  readonly place: Place;
 }
 
 export class StepFailures {
@@ -25,6 +26,10 @@ export class StepFailures {
   readonly #thrown = new Map<string, number>();
   /** The steps that have failed in this run since the last start of a step. */
   readonly #unhandled = new Set<string>();
+  /** The steps that have thrown a timeout in this run, after which nothing has started. */
+  readonly #timedOut = new Set<string>();
+  /** The orders of the timeouts that this run has thrown, by their errors. */
+  readonly #timeouts = new WeakMap<object, Set<number | undefined>>();
 
   constructor(task: TaskContext, journal: Journal) {
     this.#task = task;
@@ -34,7 +39,7 @@ export class StepFailures {
   /** Call this once for each start. Returns undefined if the step must run, or return its result. */
   replay(name: string): Replay | undefined {
     const index = this.#thrown.get(name) ?? 0;
-    const failure = this.#failuresOf(name)[index];
+    const failure = this.storedOf(name)[index];
     if (failure === undefined) return undefined;
     this.#thrown.set(name, index + 1);
     const task = this.#task;
@@ -52,51 +57,93 @@ export class StepFailures {
           `lost ${property}`,
         ),
     });
-    return { error, order: failure.order };
+    this.#noteThrown(name, failure, error);
+    return { error, place: failure };
   }
 
-  noteStart(): void {
+  /** Returns the failures that the starts of a step throw in this run. */
+  storedOf(name: string): readonly StepFailure[] {
+    const isKept = (failure: StepFailure): boolean =>
+      timeoutOf(failure) === 'passed' || isOfAttempt(failure, this.#task.request);
+    return this.#journal.notes('failures').get(name)?.filter(isKept) ?? [];
+  }
+
+  noteReplay(): void {
     this.#unhandled.clear();
   }
 
-  save(name: string, error: unknown, order: number): Promise<void> {
-    const { request } = this.#task;
-    const failures = [
-      ...this.#failuresOf(name),
-      { ...attemptOf(request), order, error: storeError(this.#task, error) },
-    ];
-    this.#thrown.set(name, failures.length);
-    this.#unhandled.add(name);
-    return this.#journal.saveNote('failures', name, failures);
+  /** Call this before the work of a step or list. It is stored, because a later run may end before it has come this far. */
+  noteStart(): Promise<unknown> | undefined {
+    this.#unhandled.clear();
+    if (this.#timedOut.size === 0) return undefined;
+    const passed = (failure: StepFailure): StepFailure =>
+      failure.timeout === 'last' ? { ...failure, timeout: 'passed' } : failure;
+    const writes = Array.from(this.#timedOut, (name) => this.#store(name, this.storedOf(name).map(passed)));
+    this.#timedOut.clear();
+    return Promise.all(writes);
   }
 
-  /** Makes the next start of these steps run them. @param names - by default, all steps */
-  async forget(names: Iterable<string> = this.#journal.notes('failures').keys()): Promise<void> {
+  save(name: string, error: unknown, place: Place, isTimeout: boolean): Promise<void> {
+    const failure: StepFailure = {
+      ...attemptOf(this.#task.request),
+      ...place,
+      timeout: isTimeout ? 'last' : null,
+      error: storeError(this.#task, error),
+    };
+    const failures = [...this.storedOf(name), failure];
+    this.#thrown.set(name, failures.length);
+    this.#unhandled.add(name);
+    this.#noteThrown(name, failure, error);
+    return this.#store(name, failures);
+  }
+
+  /**
+   * Returns, for each of these steps that has one, the index of its first timeout that reopens.
+   * @param thrown - the error that ends the run, or the step around these
+   * @param answersAfter - the order after which that error answers the timeouts that this run has thrown
+   */
+  reopened(thrown: unknown, names: readonly string[], answersAfter = Infinity): Map<string, number> {
+    if (names.length === 0) return new Map();
+    const causes = new Set([...causesOf(thrown)].flatMap((cause) => [...(this.#timeouts.get(cause as object) ?? [])]));
+    const indexes = names.map((name) => {
+      // Without its record, the steps after it are not all known either.
+      const answered = this.#journal.stepOf(name) === undefined ? 0 : (this.#thrown.get(name) ?? 0);
+      const reopens = (failure: StepFailure, index: number): boolean =>
+        timeoutOf(failure) === 'last' ||
+        (timeoutOf(failure) === 'passed' &&
+          (causes.has(failure.order) || (index < answered && (failure.order ?? 0) > answersAfter)));
+      return [name, this.storedOf(name).findIndex(reopens)] as const;
+    });
+    return new Map(indexes.filter(([, index]) => index >= 0));
+  }
+
+  /** Makes the next start of these steps run them. @param reopened - if it is given, all other timeouts stay */
+  async forget(names: readonly string[], reopened?: ReadonlyMap<string, number>): Promise<void> {
     await Promise.all(
-      Array.from(names, (name) => {
-        this.#thrown.delete(name);
-        this.#unhandled.delete(name);
-        return this.#journal.saveNote('failures', name, undefined);
+      names.map((name) => {
+        const earlier = reopened === undefined ? [] : this.storedOf(name).slice(0, reopened.get(name));
+        const kept = earlier.filter((failure) => timeoutOf(failure) !== null);
+        for (const known of [this.#thrown, this.#unhandled, this.#timedOut]) known.delete(name);
+        return this.#store(name, kept);
       }),
     );
   }
 
   /** Forgets the errors after which no step has started. */
   async forgetUnhandled(): Promise<void> {
-    await Promise.all(
-      Array.from(this.#unhandled, (name) =>
-        this.#journal.saveNote('failures', name, this.#failuresOf(name).slice(0, -1)),
-      ),
-    );
+    await Promise.all(Array.from(this.#unhandled, (name) => this.#store(name, this.storedOf(name).slice(0, -1))));
   }
 
-  #failuresOf(name: string): readonly StepFailure[] {
-    return (
-      this.#journal
-        .notes('failures')
-        .get(name)
-        ?.filter((failure) => isOfAttempt(failure, this.#task.request)) ?? []
-    );
+  #noteThrown(name: string, failure: StepFailure, error: unknown): void {
+    const timeout = timeoutOf(failure);
+    if (timeout === 'last') this.#timedOut.add(name);
+    if (timeout === null || typeof error !== 'object' || error === null) return;
+    // A step around the wait may throw the same error.
+    this.#timeouts.set(error, (this.#timeouts.get(error) ?? new Set<number | undefined>()).add(failure.order));
+  }
+
+  #store(name: string, failures: readonly StepFailure[]): Promise<void> {
+    return this.#journal.saveNote('failures', name, failures.length === 0 ? undefined : failures);
   }
 }
 

@@ -4,6 +4,7 @@ import { describeReason, isPause, isRetry } from '../../../../tasks/outcome/pred
 import type { OpenWaitNote, StepRecord } from '../../store/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
 import { maskedErrorText, type ErrorOwner } from '../outcomes/stored-error.ts';
+import type { Activity } from '../tree/activity.ts';
 import type { Block } from '../tree/block.ts';
 import type { Work } from './step-work.ts';
 
@@ -13,38 +14,44 @@ export interface StepPlace {
   readonly name: string;
   readonly work: Work;
   readonly parent: Block;
+  readonly activity: Activity;
 }
 
-/** Returns the record of a step that starts, and its wait. That is open if it has lasted since an earlier run. */
-export function startRecord(
-  journal: Journal,
-  { name, work, parent }: StepPlace,
-  hasOpenCall: boolean,
-): {
-  step: StepRecord & { startedAt: string };
-  wait: OpenWaitNote | undefined;
-  isOpen: boolean;
-} {
+export interface StartRecord {
+  readonly step: StepRecord & { readonly startedAt: string; readonly after: number };
+  readonly wait: OpenWaitNote | undefined;
+  /** True if the wait has lasted since an earlier run. */
+  readonly isOpen: boolean;
+  /** True if the step goes on after a suspension, which is no new start. */
+  readonly continues: boolean;
+}
+
+export function startRecord(journal: Journal, { name, work, parent }: StepPlace, hasOpenCall: boolean): StartRecord {
   const earlier = journal.stepOf(name);
   const stored = journal.notes('wait').get(name);
   const open = stored?.kind === work.kind ? stored : undefined;
+  const retry = journal.notes('retry').get(name);
+  // A step keeps its start until it has an outcome, because until then it runs beside all steps that end.
+  const unfinished = earlier?.order === undefined ? earlier : undefined;
+  const after = open === undefined ? ((retry ?? unfinished)?.after ?? journal.lastOrder) : (open.after ?? 0);
   const wait: OpenWaitNote | undefined =
-    work.kind === 'step' ? undefined : (open ?? { kind: work.kind, sinceMs: Date.now(), untilMs: work.untilMs });
+    work.kind === 'step' ? undefined : (open ?? { kind: work.kind, sinceMs: Date.now(), untilMs: work.untilMs, after });
   const continues = open !== undefined || earlier?.isSuspended === true || hasOpenCall;
   const around = parent.nearest('step');
   const step = {
     name,
     state: 'running',
-    attempts: Math.max(1, (earlier?.attempts ?? 0) + (continues ? 0 : 1)),
+    attempts: Math.max(1 + (retry?.retries ?? 0), (earlier?.attempts ?? 0) + (continues ? 0 : 1)),
     duration: null,
     error: null,
+    after,
     startedAt: (continues ? earlier?.startedAt : undefined) ?? new Date(wait?.sinceMs ?? Date.now()).toISOString(),
     ...(continues && earlier?.taskId !== undefined && { taskId: earlier.taskId }),
     ...(wait !== undefined && { kind: wait.kind }),
     ...(wait?.untilMs != null && { until: new Date(wait.untilMs).toISOString() }),
     ...(around !== undefined && { parent: around.activity.name }),
   } as const;
-  return { step, wait, isOpen: open !== undefined };
+  return { step, wait, isOpen: open !== undefined, continues };
 }
 
 /** Returns the state and the error of a step that has thrown. */

@@ -1,27 +1,19 @@
-/** Runs one start of a step: replays what an earlier run has stored for it, or else does its work and records that. */
-import { IllegalStateError, TaskRevokedError } from '../../../../errors.ts';
-import { warnOnce } from '../../../../protocol/values/emptied.ts';
+/** Decides what one start of a step does: it replays what an earlier run has stored, or else makes attempts. */
+import { IllegalStateError, TimeoutError } from '../../../../errors.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
-import { isIgnore, isReject, isSuspension } from '../../../../tasks/outcome/predicates.ts';
-import type { StepRecord } from '../../store/journal-fields.ts';
-import type { Activity } from '../tree/activity.ts';
-import type { Block } from '../tree/block.ts';
-import { ChildCalls } from '../waits/child-calls.ts';
+import { isRetry } from '../../../../tasks/outcome/predicates.ts';
+import { endOfTurn } from '../../../../util/async/turns.ts';
 import type { Journal } from '../journal/journal.ts';
-import type { OpenWaits } from '../waits/open-waits.ts';
-import { ReplayOrder } from '../outcomes/replay-order.ts';
-import type { Forgets } from './run-ending.ts';
-import { StepFailures } from '../outcomes/step-failures.ts';
 import { FunctionResults } from '../outcomes/function-results.ts';
-import { encodeResult } from '../outcomes/step-result.ts';
-import { receiveValue } from '../waits/value-wait.ts';
+import { ReplayOrder } from '../outcomes/replay-order.ts';
+import { StepFailures } from '../outcomes/step-failures.ts';
+import { isBareRetry, lastMoveOf } from '../outcomes/timeouts.ts';
+import { ChildCalls } from '../waits/child-calls.ts';
+import type { OpenWaits } from '../waits/open-waits.ts';
 import { duplicateError, interrupting, rethrow } from './refusals.ts';
-import { endOf, startRecord, type StepPlace } from './step-record.ts';
-import { isSignature, type Work } from './step-work.ts';
-import { warnIfUncommitted } from './uncommitted.ts';
-
-const RETURNED_SIGNATURE =
-  'a step has returned a signature, which is not sent. To run it, write task.call(name, signature)';
+import type { Forgets } from './run-ending.ts';
+import { StepAttempt, type AttemptParts } from './step-attempt.ts';
+import type { StepPlace } from './step-record.ts';
 
 export interface StepRunnerPorts {
   readonly task: TaskContext;
@@ -32,145 +24,120 @@ export interface StepRunnerPorts {
 }
 
 export interface StepStart extends StepPlace {
-  readonly activity: Activity;
-  /** The interruption that keeps the step from running. It is read before any await, so that steps that start together all run. */
-  readonly interruption: unknown;
+  /** Returns the interruption, or the end of the run, that keeps the step from making an attempt. */
+  readonly obstacle: () => unknown;
 }
 
 export class StepRunner {
-  readonly #ports: StepRunnerPorts;
-  readonly #waits: OpenWaits;
-  readonly #children: ChildCalls;
-  readonly #failures: StepFailures;
-  readonly #results: FunctionResults;
-  readonly #replays = new ReplayOrder();
+  readonly #parts: AttemptParts & StepRunnerPorts;
+  /** A bare retry answers no timeout up to this order: it came from a later list, or in the middle of the replay. */
+  #lastUnanswered = 0;
 
   constructor(ports: StepRunnerPorts, waits: OpenWaits) {
-    this.#ports = ports;
-    this.#waits = waits;
-    this.#children = new ChildCalls(ports.task, ports.journal, waits);
-    this.#results = new FunctionResults(ports.task, ports.journal);
-    this.#failures = new StepFailures(ports.task, ports.journal);
+    const { task, journal } = ports;
+    this.#parts = {
+      ...ports,
+      waits,
+      children: new ChildCalls(task, journal, waits),
+      failures: new StepFailures(task, journal),
+      results: new FunctionResults(task, journal),
+      replays: new ReplayOrder(task, journal),
+    };
   }
 
   /** Returns the step's encoded result. */
   async resultOf(start: StepStart): Promise<string> {
-    const { task, journal, onReplay } = this.#ports;
-    const { name, work, parent, interruption } = start;
-    if (work.kind === 'call' && work.signature !== undefined) await this.#children.check(name, work.signature);
+    const { task, journal, onReplay, children, failures, replays } = this.#parts;
+    const { name, work, parent } = start;
+    // It is read before any await, so that steps that start together all run.
+    const obstacle = start.obstacle();
+    if (work.kind === 'call' && work.signature !== undefined) await children.check(name, work.signature);
     await journal.load();
+    if (!replays.isPlanned) replays.plan((step) => [...failures.storedOf(step), ...children.failedOf(step)]);
     const refusal = this.#refusal(start);
     if (refusal !== undefined) throw interrupting(parent, refusal);
-    const failure = work.kind === 'call' ? this.#children.replay(work) : this.#failures.replay(name);
+    const failure = work.kind === 'call' ? children.replay(work) : failures.replay(name);
     const stored = journal.results.get(name);
     if (failure !== undefined || stored !== undefined) {
-      await this.#replays.turn(failure === undefined ? journal.stepOf(name)?.order : failure.order);
-      this.#failures.noteStart();
+      await replays.replay(name, failure?.place ?? journal.placeOf(name), parent.nearest('item')?.path);
+      failures.noteReplay();
       if (failure === undefined) return onReplay(name).then(() => stored as string);
       parent.noteFailedStep(name);
+      // A deploy has added the default since, or a test has supplied the timeout.
+      if (work.kind === 'value' && work.fallback !== undefined && failure.error instanceof TimeoutError)
+        return work.fallback;
       throw failure.error;
     }
-    if (interruption !== undefined) return rethrow(interruption);
+    if (obstacle !== undefined) return rethrow(obstacle);
     task.throwIfAborted();
     // The call may be running, so the function must not do its work again.
-    if (work.kind !== 'step' || !this.#children.isOpen(name)) return this.#run(start);
-    const call = { kind: 'call', name, signature: undefined, untilMs: null, throwsSnooze: false } as const;
-    return this.#run({ ...start, work: call });
+    const isCall = work.kind === 'step' && children.isOpen(name);
+    const step: StepPlace = isCall
+      ? { ...start, work: { kind: 'call', name, signature: undefined, untilMs: null, throwsSnooze: false } }
+      : start;
+    for (;;) {
+      if (work.kind === 'step' && work.retry !== undefined) await this.#awaitRetry(start);
+      const result = await new StepAttempt(this.#parts, step).run();
+      if (result !== undefined) return result;
+    }
   }
 
-  /** Makes the next run start failed steps anew. */
-  async forget(which: Forgets): Promise<void> {
-    if (which === 'unhandled') await this.#failures.forgetUnhandled();
-    else if (which !== 'nothing')
-      await Promise.all([this.#failures.forget(), which === 'all' && this.#children.forget()]);
+  /** Runs a list or cursor, which counts as a start after the timeouts so far. */
+  async loop<Result>(run: () => Promise<Result>): Promise<Result> {
+    const { journal, failures } = this.#parts;
+    const { lastOrder } = journal;
+    const noting = failures.noteStart();
+    if (noting !== undefined) await noting;
+    try {
+      return await run();
+    } catch (error) {
+      if (isRetry(error)) this.#lastUnanswered = Math.max(this.#lastUnanswered, lastOrder);
+      throw error;
+    }
+  }
+
+  /** Call this when the handler has ended, and so asks for no further outcome. */
+  endReplay(): void {
+    this.#lastUnanswered = Math.max(this.#lastUnanswered, this.#parts.replays.release());
+  }
+
+  /** Makes the next run start failed steps anew. @param thrown - the error that ends this run */
+  async forget(which: Forgets, thrown: unknown): Promise<void> {
+    const { journal, failures, children } = this.#parts;
+    if (which === 'nothing') return;
+    if (which === 'unhandled') return failures.forgetUnhandled();
+    const names = [...journal.notes('failures').keys()];
+    const answersAfter = isBareRetry(thrown) ? Math.max(this.#lastUnanswered, lastMoveOf(journal)) : Infinity;
+    const reopened = failures.reopened(thrown, names, answersAfter);
+    await Promise.all([failures.forget(names, reopened), which === 'all' && children.forget()]);
+  }
+
+  /** Waits until the next attempt of a step is due, if one has failed. That is a wait like a sleep. */
+  async #awaitRetry({ name, activity, obstacle }: StepStart): Promise<void> {
+    const { task, journal, waits } = this.#parts;
+    const note = journal.notes('retry').get(name);
+    if (note === undefined) return;
+    activity.onAbandon = undefined;
+    // Attempts without a delay must not block the worker.
+    if (task.isCapturing || Date.now() >= note.atMs) await endOfTurn();
+    else await waits.wait(activity, { name, kind: 'sleep', untilMs: note.atMs, isRetry: true });
+    const reason = obstacle();
+    if (reason !== undefined) throw reason as unknown;
+    task.throwIfAborted();
   }
 
   /** Returns an error if the stored data under this name belongs to another step. */
   #refusal({ name, work, parent }: StepStart): Error | undefined {
-    const { journal } = this.#ports;
+    const { task, journal, children } = this.#parts;
     const item = parent.nearest('item')?.path;
     const isOwn = (journal.notes('owner').get(name) ?? parent.path) === parent.path;
     if (!isOwn || (journal.notes('item').get(name) ?? item) !== item) return duplicateError(name);
-    const record = work.kind === 'value' && !this.#ports.task.isCapturing ? journal.stepOf(name) : undefined;
+    const record = work.kind === 'value' && !task.isCapturing ? journal.stepOf(name) : undefined;
     // Any stored result would pass for an approval.
     if (record?.state === 'completed' && record.kind !== 'value')
       return new IllegalStateError(
         `step "${name}" waits for a value, but has finished as another kind of step in an earlier run. Give it a new name`,
       );
-    return work.kind === 'call' ? this.#children.mismatch(work) : undefined;
-  }
-
-  async #run(start: StepStart): Promise<string> {
-    const { task, journal, pausePoint } = this.#ports;
-    const { name, work, parent, activity } = start;
-    const { step, wait, isOpen } = startRecord(journal, start, this.#children.isOpen(name));
-    const item = parent.nearest('item')?.path;
-    const starting = isOpen ? undefined : journal.startStep(step, { wait, item }, pausePoint);
-    if (starting !== undefined) await starting;
-    this.#failures.noteStart();
-    const block = parent.open('step', JSON.stringify(name), activity);
-    const record = (change: Partial<StepRecord>): StepRecord => ({ ...(journal.stepOf(name) ?? step), ...change });
-    const ended = (state: StepRecord['state'], error: string | null = null): StepRecord => {
-      const duration = Math.max(0, Date.now() - Date.parse(step.startedAt)) / 1000;
-      return record({ state, error, duration, order: journal.nextOrder() });
-    };
-    // These writes are made in one tick, and so atomically.
-    const finish = (last: StepRecord, result?: string): Promise<unknown>[] => [
-      journal.saveStep(last, result, result === undefined ? [] : block.loopPaths),
-      ...(work.kind === 'step' ? this.#forgetInside(block) : [journal.saveNote('wait', name, undefined)]),
-    ];
-    const suspend = (): unknown => work.kind === 'step' && journal.saveStep(record({ isSuspended: true }));
-    activity.onAbandon = (reason) => {
-      if (reason === 'returned') return Promise.all(finish(ended('interrupted')));
-      return reason === 'suspended' ? suspend() : work.kind === 'step' && journal.saveStep(ended('interrupted'));
-    };
-    try {
-      const result = await block.run(async () => {
-        if (work.kind !== 'step') return encodeResult(name, await this.#wait(start, work, wait?.untilMs ?? null));
-        this.#results.refuseRepeat(name);
-        const value = await work.run();
-        if (isSignature(value)) warnOnce(task, RETURNED_SIGNATURE);
-        warnIfUncommitted(task, name);
-        return this.#results.encode(name, value);
-      });
-      const writes = finish(ended('completed'), result);
-      await (writes.length === 1 ? writes[0] : Promise.all(writes));
-      if (parent.nearest('step') !== undefined) journal.remember(name, result);
-      return result;
-    } catch (error) {
-      const last = ended(...endOf(task, error));
-      const isFailure = block.interruption === undefined && !isIgnore(error) && !isReject(error);
-      const writes: unknown[] = [];
-      if (isSuspension(block.interruption)) writes.push(suspend());
-      // A wait stays open when its run is interrupted, and so does a call whose outcome could not be read.
-      else if (work.kind === 'call' ? !this.#children.isOpen(name) && isFailure : isFailure) {
-        parent.noteFailedStep(name);
-        writes.push(...finish(last));
-        // The step around it has thrown, and is replayed as a whole.
-        if (work.kind !== 'call' && !parent.isAbandoned) writes.push(this.#failures.save(name, error, last.order ?? 0));
-      } else if (work.kind === 'step') writes.push(journal.saveStep(last));
-      // The step's own error matters more than a failure to record it.
-      await Promise.allSettled(writes);
-      // A cancel revokes the job's calls too, and the news of that can overtake the job's own revoke.
-      if (work.kind === 'call' && error instanceof TaskRevokedError && journal.mayBePaused) await pausePoint();
-      throw error;
-    }
-  }
-
-  async #wait(
-    { name, activity }: StepStart,
-    work: Exclude<Work, { kind: 'step' }>,
-    untilMs: number | null,
-  ): Promise<unknown> {
-    if (work.kind === 'call') return this.#children.run(work, untilMs, activity);
-    if (work.kind === 'value') return receiveValue(this.#ports.journal, this.#waits, { name, untilMs }, activity);
-    if (!this.#ports.task.isCapturing && Date.now() < (untilMs ?? 0))
-      await this.#waits.wait(activity, { name, kind: 'sleep', untilMs });
-    return undefined;
-  }
-
-  /** A step that has ended is replayed as a whole. If it starts again, the steps that failed inside it run again too. */
-  #forgetInside({ failedSteps }: Block): Promise<void>[] {
-    return failedSteps.length === 0 ? [] : [this.#failures.forget(failedSteps), this.#children.forget(failedSteps)];
+    return work.kind === 'call' ? children.mismatch(work) : undefined;
   }
 }

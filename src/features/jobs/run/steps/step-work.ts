@@ -7,7 +7,10 @@ import { BackendError, IllegalStateError } from '../../../../errors.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
 import { checkValueName } from '../../store/job-values.ts';
+import { encodeResult } from '../outcomes/step-result.ts';
 import type { CallStep } from '../waits/child-calls.ts';
+import type { ValueWait } from '../waits/value-wait.ts';
+import { stepRetryOf, type StepRetry } from './step-retry.ts';
 
 /** Options of `task.call` and `task.waitFor`. */
 export interface WaitOptions {
@@ -15,18 +18,38 @@ export interface WaitOptions {
   readonly timeout?: number | undefined;
 }
 
+/** Options of a `task.waitFor` that returns a default at its timeout. */
+export interface WaitForOptions<Default> {
+  /** Seconds from the step's first start after which it returns the default. */
+  readonly timeout: number;
+  /** The step's result if no value has come in time. It is stored like a value, and so uses up the name. */
+  readonly default: Default;
+}
+
 /** `untilMs` counts only at the first start. Later runs use the stored time. */
 export type Work =
-  | { readonly kind: 'step'; readonly run: () => unknown }
+  | { readonly kind: 'step'; readonly run: () => unknown; readonly retry: StepRetry | undefined }
   | ({ readonly kind: 'call'; readonly untilMs: number | null } & CallStep)
-  | { readonly kind: 'sleep' | 'value'; readonly untilMs: number | null };
+  | ({ readonly kind: 'value' } & ValueWait)
+  | { readonly kind: 'sleep'; readonly untilMs: number | null };
 
 /** The last moment of the year 9999, beyond which Python cannot read an ETA. */
-const MAX_TIME_MS = Date.UTC(9999, 11, 31);
+export const MAX_TIME_MS = Date.UTC(9999, 11, 31);
+const CALL_OPTIONS = 'the option timeout, in seconds';
+const VALUE_OPTIONS = 'the options timeout, in seconds, and default';
 
-export function stepWork(name: string, work: unknown): Work {
+export function stepWork(name: string, work: unknown, options: unknown): Work {
   checkName(name, 'task.step(name, () => ...)');
-  if (typeof work === 'function') return { kind: 'step', run: work as () => unknown };
+  if (typeof work === 'function')
+    return {
+      kind: 'step',
+      run: work as () => unknown,
+      retry: options === undefined ? undefined : stepRetryOf(name, options),
+    };
+  if (isSignature(work) && options !== undefined)
+    throw new TypeError(
+      `step "${name}" has options only with a function: task.step(name, () => task.call(...), options)`,
+    );
   if (isSignature(work)) return { kind: 'call', name, signature: work, untilMs: null, throwsSnooze: true };
   throw new TypeError(`step "${name}" needs a function or a signature: task.step(name, () => ...)`);
 }
@@ -37,7 +60,7 @@ export function callWork(name: string, signature: unknown, options: unknown): Wo
     throw new TypeError(
       `step "${name}" needs a signature, such as add.s(2, 2) or app.signature('tasks.add', { args })`,
     );
-  return { kind: 'call', name, signature, untilMs: timeoutOf(name, options), throwsSnooze: false };
+  return { kind: 'call', name, signature, untilMs: timeoutOf(name, options, CALL_OPTIONS), throwsSnooze: false };
 }
 
 export function sleepWork(name: string, time: unknown): Work {
@@ -64,7 +87,14 @@ export function valueWork(task: TaskContext, name: string, options: unknown): Wo
     throw new BackendError(
       `step "${name}" waits for a value, which only a job in a Redis result backend can receive. Set result_backend to a redis:// URL`,
     );
-  return { kind: 'value', untilMs: timeoutOf(name, options) };
+  if (!isObjectNotArray(options) || !('default' in options))
+    return { kind: 'value', untilMs: timeoutOf(name, options, VALUE_OPTIONS), fallback: undefined };
+  const { default: fallback, ...others } = options;
+  const untilMs = timeoutOf(name, others, VALUE_OPTIONS);
+  if (others['timeout'] === undefined)
+    throw new TypeError(`step "${name}" has a default, and so needs a timeout: { timeout: 60, default: null }`);
+  // A default that cannot be stored must fail now, and not after weeks.
+  return { kind: 'value', untilMs, fallback: encodeResult(name, fallback) };
 }
 
 /** Does not use `instanceof`, because node_modules may contain two copies of celeriac. */
@@ -76,10 +106,11 @@ function checkName(name: unknown, usage: string): void {
   if (typeof name !== 'string' || name === '') throw new TypeError(`a step needs a name: ${usage}`);
 }
 
-function timeoutOf(name: string, options: unknown = {}): number | null {
+function timeoutOf(name: string, options: unknown, known: string): number | null {
+  if (options === undefined) return null;
   const { timeout = Infinity, ...unknown } = isObjectNotArray(options) ? options : { timeout: NaN };
   if (typeof timeout !== 'number' || Number.isNaN(timeout) || Object.keys(unknown).length > 0)
-    throw new TypeError(`step "${name}" has only the option timeout, in seconds: { timeout: 60 }`);
+    throw new TypeError(`step "${name}" has only ${known}: { timeout: 60 }`);
   const untilMs = Math.ceil(Date.now() + Math.max(0, timeout) * 1000);
   return untilMs > MAX_TIME_MS ? null : untilMs;
 }

@@ -1,9 +1,8 @@
 /**
  * Starts the steps, lists and cursors of one run, and ends that run. A loop's place in the journal is its order within its
- * block (block.ts). A later run skips finished steps and items, so one counter for the whole run would hand a list the
+ * block (tree/block.ts). A later run skips finished steps and items, so one counter for the whole run would hand a list the
  * progress of another.
  */
-import { IllegalStateError } from '../../../../errors.ts';
 import { cutReason, untilCut } from '../../../../tasks/context/cut.ts';
 import { isInHook, isLate } from '../../../../tasks/context/write-guard.ts';
 import { describeReason, isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
@@ -13,7 +12,7 @@ import type { LoopPlace, LoopStore } from '../lists/item-loop.ts';
 import { OpenWaits } from '../waits/open-waits.ts';
 import { endingOf } from './run-ending.ts';
 import { decodeResult } from '../outcomes/step-result.ts';
-import { duplicateError, interrupting, rethrow } from './refusals.ts';
+import { duplicateError, endedError, interrupting, rethrow } from './refusals.ts';
 import { StepRunner, type StepRunnerPorts } from './step-runner.ts';
 import type { Work } from './step-work.ts';
 import { warnIfUncommitted } from './uncommitted.ts';
@@ -133,10 +132,12 @@ export class Steps {
       },
     };
     return activity.track(
-      run(place).catch((error: unknown) => {
-        parent.noteThrown(error);
-        throw error;
-      }),
+      this.#runner
+        .loop(() => run(place))
+        .catch((error: unknown) => {
+          parent.noteThrown(error);
+          throw error;
+        }),
     );
   }
 
@@ -144,6 +145,7 @@ export class Steps {
   async afterReturn(): Promise<void> {
     const { task, journal } = this.#ports;
     const { activity } = this.#root;
+    this.#runner.endReplay();
     if (activity.hasChildren) await untilCut(task, () => this.#root.awaitSteps());
     const interruption = this.#interruptionOfRun();
     if (interruption !== undefined) throw interruption as unknown;
@@ -172,10 +174,11 @@ export class Steps {
       );
     if (isSuspension(error)) warnOfUnreplayed(this.#ports.task, this.#ports.journal, this.#starts, this.#beganAtMs);
     this.#hasThrown = true;
+    this.#runner.endReplay();
     this.#waits.stopSuspending();
     const saving = this.#ports.beforeDrain(isSuspension(error));
     await this.#root.activity.drain(isSuspension(error) ? 'suspended' : 'thrown', { awaitsLoops });
-    await this.#runner.forget(endingOf({ ...end, isStopped: isStopped() }).forgets).catch((cause: unknown) => {
+    await this.#runner.forget(endingOf({ ...end, isStopped: isStopped() }).forgets, error).catch((cause: unknown) => {
       logger.warn('the next run may throw the errors of failed steps again', { error: cause });
     });
     this.#waits.close();
@@ -187,14 +190,14 @@ export class Steps {
     const earlier = this.#starts.get(name);
     if (earlier !== undefined && !mayStartAgain(earlier, parent)) {
       await this.#reserveName(name, earlier.parent, parent);
-      throw interrupting(parent, duplicateError(name));
+      throw interrupting(parent, duplicateError(name, work.kind));
     }
-    if (this.#hasEnded(parent)) throw new IllegalStateError(`step "${name}" cannot start: its run has ended`);
+    if (this.#hasEnded(parent)) throw endedError(name);
     const start: Start = { parent, hasThrown: false };
     this.#starts.set(name, start);
     try {
-      const interruption = this.#interruptionOf(parent);
-      const result = await this.#runner.resultOf({ name, work, parent, activity, interruption });
+      const obstacle = (): unknown => (this.#hasEnded(parent) ? endedError(name) : this.#interruptionOf(parent));
+      const result = await this.#runner.resultOf({ name, work, parent, activity, obstacle });
       this.#ports.onOutcome(name, result);
       return decodeResult(result);
     } catch (error) {

@@ -63,6 +63,23 @@ export class Activity {
     return this.#state === 'waiting';
   }
 
+  /** True if something else runs beside this node, or beside a step around it, within the same item. */
+  get hasRivals(): boolean {
+    const parent = this.#parent;
+    return parent !== undefined && this.kind !== 'item' && (parent.#children.size > 1 || parent.hasRivals);
+  }
+
+  /**
+   * True if a step or item below this node has only sleeps and waits for values left, and another has ended beside them.
+   * Its code may be at work after a `Promise.race`, which looks just like a `Promise.all` that still waits.
+   */
+  get mayBeWorking(): boolean {
+    const children = [...this.#children];
+    const isLoser = (child: Activity): boolean => child.#hasLostRace && isIdle(child);
+    const hasOnlyLosers = children.length > 0 && children.every(isLoser);
+    return (hasOnlyLosers && this.kind !== 'handler') || children.some((child) => child.mayBeWorking);
+  }
+
   /** True for a wait that has nothing left to do but wait, and for a source that is not being read. */
   get isBlocked(): boolean {
     return this.#isBlocked;
@@ -118,7 +135,6 @@ export class Activity {
    */
   async awaitStepsAfterReturn(onForgotten: (step: Activity) => void): Promise<void> {
     const steps = (): Activity[] => [...this.#children].filter(({ kind }) => kind !== 'loop');
-    const isIdle = ({ kind, isBlocked }: Activity): boolean => isBlocked && kind !== 'call';
     const mayBeLoser = (step: Activity): boolean => step.kind !== 'step' && step.#isAwaited && step.#hasLostRace;
     const forgotten = steps().find((step) => !mayBeLoser(step));
     if (forgotten !== undefined) onForgotten(forgotten);
@@ -174,6 +190,11 @@ export class Activity {
     this.#tree.nextChange = undefined;
     this.#tree.onChange();
   }
+}
+
+/** Returns true for a wait that has no effect of its own, unlike a call or a step that waits for its next attempt. */
+function isIdle({ kind, isBlocked }: Activity): boolean {
+  return isBlocked && (kind === 'sleep' || kind === 'value');
 }
 
 /** More steps than these side by side are a fan-out, in which marking all at each end would take quadratic time. */

@@ -18,7 +18,7 @@ import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts'
 import { headerConfigOf } from '../../../../tasks/context/passed-headers.ts';
 import { Chunker } from '../../../../util/async/chunker.ts';
 import { hashOf } from '../../store/call.ts';
-import type { ChildCall } from '../../store/journal-fields.ts';
+import type { ChildCall, Place } from '../../store/journal-fields.ts';
 import type { Activity } from '../tree/activity.ts';
 import { callOf, ChildSender } from './child-sender.ts';
 import type { Journal } from '../journal/journal.ts';
@@ -114,7 +114,12 @@ export class ChildCalls {
   /** Call this once for each start. Returns undefined unless the call of that start has failed. */
   replay(step: CallStep): Replay | undefined {
     const call = this.#currentCall(step.name);
-    return call?.failure === undefined ? undefined : { error: this.#throwNext(step, call), order: call.order };
+    return call?.failure === undefined ? undefined : { error: this.#throwNext(step, call), place: call };
+  }
+
+  /** Returns the failed calls that this run will throw again. */
+  failedOf(name: string): readonly Place[] {
+    return this.#callsOf(name).filter(({ failure }) => failure !== undefined);
   }
 
   /** Returns true if an unfinished step has sent a call whose outcome it has not seen. */
@@ -123,8 +128,8 @@ export class ChildCalls {
     return last?.isSent === true && last.failure === undefined && !this.#journal.results.has(name);
   }
 
-  /** Sends the call if necessary, and returns its result. @throws its error */
-  async run(step: CallStep, untilMs: number | null, activity: Activity): Promise<unknown> {
+  /** Sends the call if necessary, and returns its result. @param placeFailure - called once it has failed @throws its error */
+  async run(step: CallStep, untilMs: number | null, activity: Activity, placeFailure: () => Place): Promise<unknown> {
     const { name, signature } = step;
     const calls = this.#callsOf(name);
     const index = signature === undefined ? calls.length - 1 : (this.#thrown.get(name) ?? 0);
@@ -160,7 +165,7 @@ export class ChildCalls {
         ...attemptOf(this.#task.request),
         ...(isPastDeadline && { isPastDeadline }),
         failure: outcome === undefined ? 'timeout' : failureOf(outcome),
-        order: this.#journal.nextOrder(),
+        ...placeFailure(),
       }),
       this.#journal.saveNote('former', name, { id, keptUntilMs, ...(hash && { hash }), ...(isJoined && { isJoined }) }),
     ]);

@@ -13,7 +13,7 @@ import { suspendedMessagesOf } from '../../store/open-store.ts';
 export async function reportLateHandler(task: TaskContext, progress: Progress, idleMs: number): Promise<void> {
   const { logger, name, request } = task;
   logger.warn(
-    'the handler went on after its run was suspended, because code outside a step was running beside a wait. That code runs again, and may lose a race against the wait. Put it into a step',
+    'the handler went on after its run was suspended, because code outside a step was running beside a wait, or after a race. That code runs again, and may lose a race against the wait. Put it into a step of its own',
   );
   if (task.isCapturing) return;
   try {

@@ -12,12 +12,15 @@ import { Activity } from '../tree/activity.ts';
 
 /** How long all activities must have been waits. It lets short plain code between two steps reach the second. */
 const IDLE_MS = 100;
+/** How long a step or item may work beside the losers of its race. A test should not wait that long for its suspension. */
+const RACE_GRACE_MS = { worker: 10_000, test: 1000 };
 const MAX_NAMED_WAITS = 3;
 
 export interface Wait {
   readonly name: string;
   readonly kind: WaitingStep['kind'];
   readonly taskId?: string;
+  readonly isRetry?: true;
   /** The end of the sleep, or the timeout, in Unix milliseconds. */
   readonly untilMs: number | null;
   /** The run is not suspended before this time, because a new call may answer at once. */
@@ -55,6 +58,7 @@ export class OpenWaits {
   readonly #open = new Set<OpenWait>();
   /** The waits of a run that is being suspended. They are no longer watched. */
   #frozen: Wait[] | undefined;
+  readonly #startedAt = performance.now();
   #changedAt = 0;
   #cutAfter: number | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -142,6 +146,15 @@ export class OpenWaits {
     return Math.max(IDLE_MS, this.#ports.idleMs());
   }
 
+  /** A `Promise.all` gets this time too, and must not reach a time limit in it. */
+  get #graceMs(): number {
+    const { task } = this.#ports;
+    const limits = [task.request.softTimeLimit ?? task.softTimeLimit, task.request.timeLimit ?? task.timeLimit];
+    const restMs =
+      Math.min(...limits.map((seconds) => seconds || Infinity)) * 1000 - (this.#changedAt - this.#startedAt);
+    return Math.min(task.isCapturing ? RACE_GRACE_MS.test : RACE_GRACE_MS.worker, restMs / 4);
+  }
+
   #onChange(): void {
     if (!this.#maySuspend || (this.#open.size === 0 && this.#frozen === undefined)) return;
     this.#changedAt = performance.now();
@@ -151,6 +164,7 @@ export class OpenWaits {
   #check(): void {
     let restMs = this.#changedAt + this.#idleMs - performance.now();
     for (const { wait } of this.#open) restMs = Math.max(restMs, (wait.holdUntilMs ?? 0) - Date.now());
+    if (restMs <= 0 && this.root.mayBeWorking) restMs = this.#changedAt + this.#graceMs - performance.now();
     this.#timer = restMs > 0 ? setTimeout(() => this.#check(), Math.min(restMs, this.#idleMs)) : undefined;
     if (restMs <= 0 && this.#maySuspend && this.root.isWaiting) this.#suspend();
   }
@@ -204,10 +218,11 @@ function summarize(all: readonly Wait[], idleMs: number): Waits {
   );
   const queues = [...new Set(all.flatMap(({ loss }) => loss?.queue ?? []))];
   return {
-    steps: listed(all).map(({ name, kind, taskId, untilMs: endMs }) => ({
+    steps: listed(all).map(({ name, kind, taskId, isRetry, untilMs: endMs }) => ({
       name,
       kind,
       ...(taskId !== undefined && { taskId }),
+      ...(isRetry && { isRetry }),
       until: endMs === null ? null : new Date(endMs).toISOString(),
     })),
     calls: [...new Set(all.flatMap(({ taskId, pollAtMs }) => (pollAtMs === undefined ? (taskId ?? []) : [])))],

@@ -30,7 +30,7 @@ export function newJob(options: object = { job: true }) {
   };
   const lines = runtime.lines as { level: string; message: string }[];
   const warnings = (): string[] => lines.flatMap(({ level, message }) => (level === 'warn' ? [message] : []));
-  return Object.assign(run, { warnings });
+  return Object.assign(run, { warnings, runtime });
 }
 
 export const fail = (): never => {
