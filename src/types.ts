@@ -92,6 +92,7 @@ export type {
   RejectedPayload,
   RetryPayload,
   RevokedPayload,
+  SignalRequest,
   RunPayload,
   ShuttingDownPayload,
   SuccessPayload,

@@ -5,7 +5,7 @@
 import type { ResultTuple, TaskMeta } from '../protocol/result-meta.ts';
 import { FAILURE, PROPAGATE_STATES, READY_STATES, SUCCESS } from '../protocol/states.ts';
 import { TimeoutError } from '../errors.ts';
-import { findCurrentTask, REPORT_WAIT } from '../tasks/context/context.ts';
+import { findCurrentTask, reportWait } from '../tasks/context/context.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { setTimeout } from '../util/async/timers.ts';
 import { unlessParentFails } from './parent-failures.ts';
@@ -79,7 +79,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
         ...(until === undefined ? {} : { signal: until }),
         ...(onUpdate === undefined ? {} : { onUpdate }),
       });
-      findCurrentTask()?.[REPORT_WAIT]?.(waiting);
+      reportWait(waiting, findCurrentTask());
       const meta = await this.#withTimeoutReason(this.#withLongWaitCheck(waiting, timeout), timeout);
       const value = valueOf(meta, this.#ports.errors);
       if (propagate && PROPAGATE_STATES.has(meta.status)) throw value;

@@ -39,6 +39,11 @@ export class DeferredInstrument implements Instrument {
     this.#instrument?.inject(headers);
   }
 
+  /** Needs no await, like `inject`. */
+  suspended(): void {
+    this.#instrument?.suspended();
+  }
+
   /** Needs no await: it is called only during `resume`, which has already created `#instrument`. */
   settled(task: TaskContext, settled: Settled): void {
     this.#instrument?.settled(task, settled);

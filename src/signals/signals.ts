@@ -79,12 +79,20 @@ export interface BeforePublishPayload extends SignalPayload {
 /** The payload of `afterTaskPublish`: the message that has been sent. */
 export type AfterPublishPayload = Omit<BeforePublishPayload, 'properties'>;
 
+/** A task's message, as the signals without a run report it. Celery: the `request` of task_received and task_revoked. */
+export interface SignalRequest extends TaskHeaders {
+  /** The positional arguments of the call. */
+  readonly args: readonly unknown[];
+  /** The keyword arguments of the call. */
+  readonly kwargs: Readonly<Record<string, unknown>>;
+}
+
 /** The payload of `taskReceived`: a task that has reached the worker and not yet started. */
 export interface ReceivedPayload extends SignalPayload {
   /** The task's name. */
   readonly sender: string;
-  /** The task's message headers. They do not include the decoded arguments. */
-  readonly request: TaskHeaders;
+  /** The headers and the arguments of the task's message. */
+  readonly request: SignalRequest;
 }
 
 /** The payload of `taskPrerun`: a run whose handler is about to be called. */
@@ -159,10 +167,7 @@ export interface RevokedPayload extends SignalPayload {
   /** The task's name. */
   readonly sender: string;
   /** The headers and the arguments of the revoked task's message. */
-  readonly request: TaskHeaders & {
-    readonly args: readonly unknown[];
-    readonly kwargs: Readonly<Record<string, unknown>>;
-  };
+  readonly request: SignalRequest;
   /** Why the task has ended. A cancel gives `revoked`, or `terminated` if it stops a run. `duplicate` comes from `unique`. */
   readonly reason: 'revoked' | 'terminated' | 'expired' | 'duplicate';
   /** True if the task was terminated while it was running. */

@@ -26,7 +26,7 @@ import { watchRequest, withRequestChanges } from './outcome/request-changes.ts';
 import { autoretry, retryEncodeError, withArguments } from './retry.ts';
 import { emitPrerun } from './run-signals.ts';
 import { type TaskDefinition } from './task.ts';
-import { instrumentRun, isInstrumented } from './tracing/instruments.ts';
+import { instrumentRun, isInstrumented, reportingSuspension } from './tracing/instruments.ts';
 import { closeWrites } from './context/write-guard.ts';
 
 /** The key under which a context has its `RunHooks`, once the run has used a feature that needs them. */
@@ -142,7 +142,8 @@ function withMiddlewareStack(
 ): unknown {
   if (appMiddleware.length === 0 && options.middleware === undefined) return runAsCurrent(context, handler);
   const layers: readonly Middleware[] = appMiddleware.concat(options.middleware ?? []);
-  return runAsCurrent(context, () => callThrough(layers, context, () => saveAsyncContext(context, handler)));
+  const follow = isInstrumented() ? reportingSuspension : undefined;
+  return runAsCurrent(context, () => callThrough(layers, context, () => saveAsyncContext(context, handler), follow));
 }
 
 /** Commits the run's resources. Throws instead if the run was terminated or its result cannot be serialized. */

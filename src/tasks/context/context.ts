@@ -99,7 +99,7 @@ export interface TaskIdentity {
 }
 
 /** The key of a context's method that reports a wait for a result. It is the same in every installed copy of this package. */
-export const REPORT_WAIT = Symbol.for('celeriac.reportWait');
+const REPORT_WAIT = Symbol.for('celeriac.reportWait');
 
 /** Returns what a context was created from, for the members that features add to it. */
 export let partsOf: (context: CoreContext) => {
@@ -165,7 +165,7 @@ export class CoreContext<App = unknown> extends TaskAttributes {
 
   /** Reports to the worker that the run's slot is in use until `waiting` has settled. @internal */
   [REPORT_WAIT](waiting: Promise<unknown>): void {
-    this.#caller?.[REPORT_WAIT]?.(waiting);
+    reportWait(waiting, this.#caller);
     if (this.#run === undefined) return;
     const end = (): void => this.#runtime.countResultWait?.(this.#run, -1);
     this.#runtime.countResultWait?.(this.#run, 1);
@@ -470,6 +470,11 @@ export function createContext(
 const running = globalSingleton('currentTask', () => new AsyncLocalStorage<TaskContext | null>());
 /** The eager and direct calls that no worker has made. */
 const callsOfProgram = new WeakSet<CoreContext>();
+
+/** Reports a wait for a result to the task's worker. The context of an earlier release's copy lacks the method. */
+export function reportWait(waiting: Promise<unknown>, task: CoreContext | undefined): void {
+  if (task !== undefined && REPORT_WAIT in task) task[REPORT_WAIT](waiting);
+}
 
 /** Returns true in code that a worker runs for a message, and false in the rest of the program that hosts the worker. */
 export function isWorkerCode(): boolean {

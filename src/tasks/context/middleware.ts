@@ -3,7 +3,6 @@
  * docs/write/middleware.md. In Celery, you would override `Task.__call__` in a base class instead.
  */
 import { IllegalStateError } from '../../errors.ts';
-import { isInstrumented, reportingSuspension } from '../tracing/instruments.ts';
 import type { TaskContext } from './context.ts';
 
 /**
@@ -16,11 +15,15 @@ import type { TaskContext } from './context.ts';
  */
 export type Middleware<Context = TaskContext> = (task: Context, next: () => Promise<unknown>) => unknown;
 
-/** Calls `handler` through the middleware in `layers`. The first layer is the outermost. */
+/**
+ * Calls `handler` through the middleware in `layers`. The first layer is the outermost.
+ * @param follow - wraps the promise of each `next()`, in the async context of its middleware
+ */
 export async function callThrough(
   layers: readonly Middleware[],
   task: TaskContext,
   handler: () => unknown,
+  follow?: (next: Promise<unknown>) => Promise<unknown>,
 ): Promise<unknown> {
   const [layer, ...inner] = layers;
   if (layer === undefined) {
@@ -32,8 +35,8 @@ export async function callThrough(
   }
   const calls: Promise<unknown>[] = [];
   const returned: unknown = await layer(task, () => {
-    const running = callThrough(inner, task, handler);
-    const call = isInstrumented() ? reportingSuspension(running) : running;
+    const running = callThrough(inner, task, handler, follow);
+    const call = follow?.(running) ?? running;
     // The middleware may never await the promise that `next()` returns, for example after a timeout of its own. Attach
     // a handler, so that a later failure is not an unhandled rejection, which would crash the process.
     call.catch(() => undefined);

@@ -23,7 +23,7 @@ export class ReceivedReporter {
     const { type, headers, delivery } = request;
     if (delivery.isDue || (headers.eta !== null && waitsOf(request.envelope) !== null)) return;
     if (!isReportedBySender(headers)) this.#events.received(type, headers, request);
-    emitReceived(headers, this.#logger);
+    emitReceived(request, this.#logger);
     this.#log(request);
   }
 

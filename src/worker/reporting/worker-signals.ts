@@ -43,9 +43,9 @@ export async function emitShuttingDown(
   await signals.workerShuttingDown.send({ sender: instance.nodename, sig, how, exitcode }, logger);
 }
 
-export function emitReceived(request: TaskHeaders, logger: Logger): void {
+export function emitReceived({ headers, args, kwargs }: Request, logger: Logger): void {
   if (!signals.taskReceived.isListened) return;
-  sendInBackground(signals.taskReceived, { sender: request.task, request }, logger);
+  sendInBackground(signals.taskReceived, { sender: headers.task, request: { ...headers, args, kwargs } }, logger);
 }
 
 export function emitRevoked(

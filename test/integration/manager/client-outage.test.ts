@@ -1,6 +1,7 @@
 /** An application's own `JobManager` while Redis is unreachable. It gives up after one second here, instead of 19. */
 import { expect, test } from '@jest/globals';
 import { BackendError, Celeriac, JobManager, TimeoutError } from '../../../src/index.ts';
+import { jobsRedis } from '../../../src/features/jobs/store/jobs-redis.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startJobApi } from '../../support/job-api.ts';
@@ -18,7 +19,7 @@ async function start() {
   app.configure({ logger: keepingLogger([]) });
   const jobs = autoClose(new JobManager(app));
   const id = await jobs.createJob('expense');
-  const redis = (await app.backend()).redis!;
+  const redis = jobsRedis(await app.backend());
   const disconnect = (): Promise<void> => (proxy.refuse(true), until('the disconnect', () => !redis.isReady));
   const reconnect = (): Promise<void> => (proxy.refuse(false), redis.connect());
   return { proxy, app, jobs, id, disconnect, reconnect };

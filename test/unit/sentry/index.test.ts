@@ -3,6 +3,9 @@ import * as Sentry from '@sentry/node';
 import { celeryIntegration } from '../../../src/sentry/index.ts';
 import { registeredInstruments } from '../../../src/tasks/tracing/instrument.ts';
 import { instrumentSend } from '../../../src/tasks/tracing/instruments.ts';
+import { runTask } from '../../../src/tasks/trace.ts';
+import { Retry, type RetryPlan } from '../../../src/tasks/outcome/predicates.ts';
+import { bench } from '../tasks/runtime.ts';
 
 const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
 
@@ -27,5 +30,25 @@ test('Sentry.init without a DSN causes no warning and registers no instrumentati
   });
   expect(await send()).toBe('sent');
   expect([emitWarning.mock.calls, registeredInstruments.size]).toEqual([[], 0]);
+  await Sentry.close();
+});
+
+test("a suspension does not fail a middleware's span, but an error does", async () => {
+  Sentry.init({
+    dsn: 'http://key@127.0.0.1/1',
+    transport: () => ({ send: async () => ({}), flush: async () => true }),
+    tracesSampleRate: 1,
+    defaultIntegrations: false,
+    enableRuntimeChannelInjection: false,
+    integrations: [celeryIntegration()],
+  });
+  const spans: Sentry.Span[] = [];
+  const middleware = (_task: unknown, next: () => Promise<unknown>) =>
+    Sentry.startSpan({ name: 'own' }, (span) => (spans.push(span), next()));
+  for (const thrown of [new Retry({ args: null, waits: {} } as RetryPlan, 'later'), new Error('failed')]) {
+    const { definition, context } = bench(() => Promise.reject(thrown), { middleware });
+    await runTask(definition, context, [], {});
+  }
+  expect(spans.map((span) => Sentry.spanToJSON(span).status)).toEqual(['ok', 'error']);
   await Sentry.close();
 });

@@ -29,7 +29,7 @@ export class ResultWaits {
   readonly #waits = new Map<Request, { readonly count: number; readonly changedAt: number }>();
   readonly #warnedTasks = new Set<string>();
   #warnedAt = -Infinity;
-  #timer: NodeJS.Timeout | undefined;
+  #isCheckDue = false;
 
   constructor(ports: ResultWaitsPorts) {
     this.#ports = ports;
@@ -52,7 +52,9 @@ export class ResultWaits {
   }
 
   #checkSoon(): void {
-    if (this.#waits.size > 0) this.#timer ??= setTimeout(() => this.#check(), CHECK_MS).unref();
+    if (this.#isCheckDue || this.#waits.size === 0) return;
+    this.#isCheckDue = true;
+    setTimeout(() => this.#check(), CHECK_MS).unref();
   }
 
   #check(): void {
@@ -60,7 +62,7 @@ export class ResultWaits {
     const now = performance.now();
     // A killed child reports no end of its waits.
     for (const request of this.#waits.keys()) if (!state.active.has(request)) this.#waits.delete(request);
-    this.#timer = undefined;
+    this.#isCheckDue = false;
     this.#checkSoon();
     const blocked = [...this.#waits].flatMap(([request, { changedAt }]) =>
       now - changedAt < BLOCKED_MS ? [] : request,

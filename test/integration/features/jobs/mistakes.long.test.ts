@@ -1,10 +1,12 @@
 /** Ordinary mistakes in tasks that wait, and the signal with which a cancelled job cleans up. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { Celeriac, signals, type JobManager, type TaskContext } from '../../../../src/index.ts';
 import { readBlockedCalls } from '../../../../src/operations/health/reading/blocked-calls.ts';
 import { fleetPortsOf } from '../../../../src/operations/health/reading/ports.ts';
 import { runTask } from '../../../../src/testing/run-task.ts';
+import type { RevokedPayload } from '../../../../src/types.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { untilRecording } from '../../../support/history.ts';
@@ -115,15 +117,15 @@ describe('a child that needs what its parent keeps', () => {
 
 test('taskRevoked is sent once with the arguments and the reason, wherever a job is cancelled', async () => {
   const seen: string[] = [];
-  const receiver = ({ request, reason }: { request: { args: readonly unknown[]; kwargs: object }; reason: string }) =>
-    void seen.push(`${request.args.join()} ${reason}`);
+  const receiver = ({ request, reason }: RevokedPayload) => void seen.push(`${request.args.join()} ${reason}`);
   signals.taskRevoked.connect(receiver);
   onCleanup(() => void signals.taskRevoked.disconnect(receiver));
   const running = deferred<undefined>();
   app.task('hold', { ...JOB, unique: { by: 'seat' } }, async (task, seat: string) => {
     if (seat !== 'running') return task.sleep('hold', 600);
-    await new Promise((resolve) => (task.signal.addEventListener('abort', resolve), running.resolve(undefined)));
-    return task.throwIfAborted();
+    running.resolve(undefined);
+    await once(task.signal, 'abort');
+    throw task.signal.reason;
   });
   const hold = (seat: string): Promise<string> => manager.createJob('hold', { args: [seat] });
   await manager.cancelJob(await hold('queued'));
@@ -153,7 +155,9 @@ test('waitFor throws without a Redis result backend, except under runTask', asyn
   const plain = autoClose(new Celeriac('plain', { brokerUrl: url, resultBackend: '' }));
   plain.configure({ logger: keepingLogger([]) });
   const failure = deferred<unknown>();
-  const job = plain.task('approve', JOB, (task) => task.waitFor('approval').catch(failure.resolve));
+  const job = plain.task('approve', JOB, (task) =>
+    task.waitFor('approval').catch((error: unknown) => failure.resolve(error)),
+  );
   await testWorker(plain).start();
   await job.delay();
   expect(String(await failure.promise)).toContain('Set result_backend to a redis:// URL');
