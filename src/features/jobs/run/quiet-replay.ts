@@ -25,8 +25,6 @@ export interface QuietReplayPorts {
   readonly journal: Journal;
   readonly progress: Progress;
   readonly root: Block;
-  /** The number of states that the handler has stored before this object existed. */
-  readonly earlyStates: number;
 }
 
 /** Returns true if an earlier run of this id may have stored its reports. */
@@ -52,9 +50,13 @@ export class QuietReplay {
 
   constructor(ports: QuietReplayPorts) {
     this.#ports = ports;
-    if (ports.earlyStates === 0) return;
-    this.#lastState = keyOf(ports.root);
-    this.#made.set(ports.root, Array<string>(Math.min(ports.earlyStates, MAX_REPORTS)).fill(this.#lastState));
+  }
+
+  /** Call this first, if the handler has stored states before this object existed. */
+  countEarlyStates(count: number): void {
+    const { root } = this.#ports;
+    this.#lastState = keyOf(root);
+    this.#made.set(root, Array<string>(Math.min(count, MAX_REPORTS)).fill(this.#lastState));
   }
 
   /** Returns true if an earlier run has written this line. Only a replay gets a promise. */

@@ -37,7 +37,6 @@ export class ResumableRun implements RunHooks {
   readonly #progress: VersionedProgress;
   readonly #journal: Journal;
   readonly #firstList: LoopStore;
-  readonly #earlyStates: number;
   readonly #size: JournalSize;
   /** A further reader, whose use is no sign that the run has progress. */
   readonly #reader: () => Progress;
@@ -84,7 +83,6 @@ export class ResumableRun implements RunHooks {
       this.#quiet?.noteState();
       return storeProgress(...report);
     };
-    this.#earlyStates = earlyStates;
     this.#size = new JournalSize(task, journal);
     this.#reader = () => new Progress({ id: request.id, keys, values, call });
     this.#progress = progress;
@@ -103,7 +101,7 @@ export class ResumableRun implements RunHooks {
       onLate: (idleMs) => void reportLateHandler(task, steps, idleMs),
       task,
     });
-    if (earlyStates > 0) void this.quiet;
+    if (earlyStates > 0) this.quiet.countEarlyStates(earlyStates);
   }
 
   get quiet(): QuietReplay {
@@ -113,7 +111,6 @@ export class ResumableRun implements RunHooks {
       journal: this.#journal,
       progress: this.#reader(),
       root: this.steps.root,
-      earlyStates: this.#earlyStates,
     }));
   }
 
@@ -194,6 +191,8 @@ export class ResumableRun implements RunHooks {
   async replace(signature: object, send: () => Promise<never>): Promise<never> {
     const task = this.#task;
     const { headers, deliveryInfo } = task.request;
+    // Later, the state could overwrite the replacement's outcome.
+    await this.#quiet?.catchUp();
     try {
       if (await this.#carriesOver(signature)) return await send();
       if (this.#hasOwnProgress) {

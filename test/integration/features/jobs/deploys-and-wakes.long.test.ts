@@ -218,7 +218,7 @@ describe('a job that replaces itself', () => {
       await take(from);
       if (seen.at(-1) === 'end') return from;
       await task.processWithCheckpoints([from + 1], take);
-      throw await task.replace(signature(next, from + 2));
+      return task.replace(signature(next, from + 2));
     };
   const valuesOf = async (id: string) =>
     ((await api.app.broker.command('HKEYS', `celeriac:job-results:${id}`)) as string[]).filter((field) =>

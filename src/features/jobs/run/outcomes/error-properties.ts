@@ -60,7 +60,7 @@ export class PropertyCopier {
   of(value: unknown, path: PropertyPath): unknown {
     if (value === null || value === undefined || typeof value === 'boolean') return value;
     this.#values -= 1;
-    const copy = this.#isSecret(value, path) ? STARS : this.#copy(value, path);
+    const copy = this.#isSecret(value, path) ? STARS : this.#tryCopy(value, path);
     if (copy === undefined || (typeof copy === 'string' && copy !== value)) this.lose(path);
     return copy;
   }
@@ -75,6 +75,15 @@ export class PropertyCopier {
     const name = path.findLast((key) => !/^\d+$/u.test(key)) ?? '';
     const words = typeof value === 'string' ? name.split(WORD_BREAK) : [];
     return typeof value !== 'function' && [name, ...words].some((each) => isSecretLabel(each, this.#secretNames));
+  }
+
+  /** A proxy, getter or iterator may throw, and must not replace the step's own error. */
+  #tryCopy(value: unknown, path: PropertyPath): unknown {
+    try {
+      return this.#copy(value, path);
+    } catch {
+      return undefined;
+    }
   }
 
   #copy(value: unknown, path: PropertyPath): unknown {
@@ -137,7 +146,8 @@ export class PropertyCopier {
       const value = readSafely(from, key);
       if (value === undefined) return [];
       const isCopied = index < MAX_KEYS && isKept(key) && !REQUEST_DATA.test(key);
-      const copy = isCopied ? this.of(value, [...path, key]) : this.lose([...path, key]);
+      if (!isCopied) this.lose([...path, key]);
+      const copy = isCopied ? this.of(value, [...path, key]) : undefined;
       return copy === undefined ? [] : [[key, copy] as const];
     });
     return Object.fromEntries(entries);

@@ -142,7 +142,9 @@ function watchLost(thrown: unknown, path: PropertyPath, onLost: RestorePorts['on
       onLost(path.join('.'));
       return stored;
     },
-    set: (value: unknown) => void Object.defineProperty(holder, key, { value, writable: true, enumerable: true }),
+    set: (value: unknown) => {
+      Object.defineProperty(holder, key, { value, writable: true, enumerable: true });
+    },
     enumerable: stored !== undefined,
     configurable: true,
   });

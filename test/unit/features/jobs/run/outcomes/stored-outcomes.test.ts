@@ -11,13 +11,19 @@ import { fail, newJob } from '../runs.ts';
 
 const errorWith = (properties: object, message = 'refused'): Error => Object.assign(new Error(message), properties);
 
+type Fields<Name extends string> = Record<Name, unknown>;
+type Caught = Error &
+  Fields<'absent' | 'code' | 'isFinal' | 'keyPattern' | 'keyword' | 'reason' | 'retryAt' | 'row' | 'socket'> & {
+    errors: [Fields<'code'>];
+    response: Response & { statusCode: number; headers: Fields<'retry-after'>; data: { rows: unknown[] } };
+  };
+
 function replayed(thrown: unknown) {
   const task = { name: 'replayed', app: { config: { celeriacSecretNames: ['iban'] } } };
   const text = dumps(storeError(task, thrown));
   const lost: string[] = [];
   const ports = { known: [], onUnknown: () => undefined, onLost: (property: string) => void lost.push(property) };
-  // oxlint-disable-next-line typescript/no-explicit-any -- a catch reads what it likes
-  return { text, lost, error: restoreError(task, loads(text), ports) as any };
+  return { text, lost, error: restoreError(task, loads(text), ports) as Caught };
 }
 
 describe('a replayed error', () => {
@@ -30,7 +36,7 @@ describe('a replayed error', () => {
       '30',
     ]);
     expect([error.response.headers.get('absent'), error.absent, lost]).toEqual([null, undefined, []]);
-    expect([error.response.headers.get('x-other'), error.response.json]).toEqual([null, undefined]);
+    expect([error.response.headers.get('x-other'), Reflect.get(error.response, 'json')]).toEqual([null, undefined]);
     expect(lost).toEqual(['response.headers.x-other', 'response.json']);
   });
 
@@ -39,7 +45,7 @@ describe('a replayed error', () => {
     const value = Object.assign(new EventEmitter(), { statusCode: 402, body, headers: { 'retry-after': '3' } });
     const { error } = replayed(Object.defineProperty(new Error('refused'), 'response', { value }));
     expect([error.response.statusCode, error.response.headers['retry-after']]).toEqual([402, '3']);
-    expect(JSON.parse(error.response.body)).toEqual({ reason: 'declined', token: '********' });
+    expect(JSON.parse(error.response.body as never)).toEqual({ reason: 'declined', token: '********' });
   });
 
   test('keeps getters of private fields, dates, inner errors, and names that only look like secrets', () => {
@@ -68,6 +74,11 @@ describe('a replayed error', () => {
     const { error, lost } = replayed(errorWith({ toString: () => 'own', socket: new EventEmitter() }));
     error.socket = 1;
     expect([String(error), error.socket, lost]).toEqual(['Error: refused', 1, []]);
+  });
+
+  test('loses a property that throws when it is copied', () => {
+    const { error, lost } = replayed(errorWith({ code: 1, row: new Proxy({}, { ownKeys: fail }) }));
+    expect([error.code, error.row, lost]).toEqual([1, undefined, ['row']]);
   });
 
   test('is bounded, and keeps its code after a large body', () => {
@@ -100,7 +111,9 @@ describe('a replayed error', () => {
     const seen: unknown[] = [];
     const socket = new EventEmitter();
     const handler = async (task: TaskContext, abort: (reason: Error) => void) => {
-      await task.step('a', () => Promise.reject(errorWith({ socket }))).catch((error) => seen.push(error.socket));
+      await task
+        .step('a', () => Promise.reject(errorWith({ socket })))
+        .catch((error: unknown) => seen.push((error as Caught).socket));
       abort(new Error('stopped'));
     };
     for (let runs = 0; runs < 3; runs += 1) await expect(run(handler)).rejects.toThrow('stopped');
