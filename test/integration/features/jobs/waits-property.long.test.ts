@@ -3,6 +3,7 @@
  * CELERIAC_TEST_SEED selects other jobs.
  */
 import { expect, test } from '@jest/globals';
+import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, JobConflictError, JobManager, type Job } from '../../../../src/index.ts';
 import { testPort } from '../../../support/channel.ts';
@@ -10,6 +11,7 @@ import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
 import { Proxy } from '../../../support/proxy.ts';
 import { seededRandom, type Random } from '../../../support/random.ts';
+import { releasedCheckout, whyNotReleased } from '../../../support/released.ts';
 import { endLeases } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
 
@@ -17,25 +19,61 @@ const server = useRedis();
 const module = join(import.meta.dirname, '../../../fixtures/apps/waits.mjs');
 const seed = Number(process.env['CELERIAC_TEST_SEED'] ?? 1);
 const TIMEOUT_MS = 300_000;
+/** 1.2.0 */
+const RELEASE = 'b2a4dc2';
 
 type Part = Record<string, unknown>;
 
+interface Grammar {
+  readonly leaves: readonly string[];
+  readonly blocks: readonly string[];
+  /** The most attempts of a step in a loop that catches its errors. */
+  readonly attempts: number;
+}
+
+/** What 1.2.0 can run, and replays correctly. */
+const RELEASED: Grammar = {
+  leaves: ['step', 'step', 'call', 'call', 'sleep', 'value', 'timeout'],
+  blocks: ['sequence', 'nested', 'all', 'settled', 'try', 'try', 'list', 'cursor'],
+  attempts: 3,
+};
+const ALL: Grammar = { ...RELEASED, leaves: [...RELEASED.leaves, 'race', 'retried', 'branch'] };
+/** Catches no errors but timeouts, since a retry repeats all other failed steps. */
+const UNCAUGHT: Grammar = {
+  leaves: ['step', 'call', 'sleep', 'value', 'timeout', 'timeout', 'race', 'retried'],
+  blocks: ['sequence', 'sequence', 'nested', 'all', 'list', 'cursor'],
+  attempts: 1,
+};
+
 /** Branches that run side by side fail only under `allSettled`, because the others would race with the failure. */
-function randomPart(random: Random, depth: number, mayFail: boolean): Part {
+function randomPart(random: Random, depth: number, mayFail: boolean, grammar = ALL): Part {
   if (depth <= 0) {
-    const kind = random.pick(['step', 'step', 'call', 'call', 'sleep', 'value']);
-    const attempts = kind === 'step' || kind === 'call' ? 1 + random.below(3) : 1;
+    const kind = random.pick(grammar.leaves);
+    const attempts = kind === 'step' || kind === 'call' ? 1 + random.below(grammar.attempts) : 1;
     const failures = kind === 'step' || kind === 'call' ? random.below(attempts + Number(mayFail)) : 0;
-    return { kind, attempts, failures, delayMs: random.pick([0, 0, 0, 20, 150]) };
+    const tries = 2 + random.below(2);
+    return {
+      ...{ kind, attempts, failures, delayMs: random.pick([0, 0, 0, 20, 150]) },
+      ...(kind === 'retried' && { tries, refusals: random.below(tries + Number(mayFail)) }),
+      ...(kind === 'race' && { isSentEarly: random.below(3) === 0 }),
+    };
   }
-  const kind = random.pick(['sequence', 'nested', 'all', 'settled', 'try', 'try', 'list', 'cursor']);
+  const kind = random.pick(grammar.blocks);
   const concurrency = random.pick([1, 3]);
   const isParallel = kind === 'all' || ((kind === 'list' || kind === 'cursor') && concurrency > 1);
   const parts = Array.from({ length: kind === 'try' ? 3 : 2 + random.below(2) }, (_, index) => {
     const isCaught = kind === 'settled' || (kind === 'try' && index === 0);
-    return randomPart(random, depth - 1 - random.below(2), isCaught || (mayFail && !isParallel));
+    return randomPart(random, depth - 1 - random.below(2), isCaught || (mayFail && !isParallel), grammar);
   });
   return { kind, parts, concurrency };
+}
+
+/** Adds a step that fails once, at the end of a random block. */
+function withStumble(random: Random, part: Part, cure: string): Part {
+  const parts = part['parts'] as Part[];
+  const inner = random.pick([undefined, ...parts.filter((each) => 'parts' in each)]);
+  if (inner === undefined) return { ...part, parts: [...parts, { kind: 'stumble', cure, attempts: 1, delayMs: 0 }] };
+  return { ...part, parts: parts.map((each) => (each === inner ? withStumble(random, each, cure) : each)) };
 }
 
 const outcomeOf = ({ status, result, error }: Job): unknown =>
@@ -51,7 +89,8 @@ async function open(programs: Part[], args: string[]) {
   const [port, proxy] = [testPort(url), await Proxy.start(url)];
   const app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   const manager = autoClose(new JobManager(app));
-  const start = () => startWorker({ broker: proxy.url }, { app: module, args, env: { EFFECTS_URL: url } });
+  const start = (release = {}) =>
+    startWorker({ broker: proxy.url }, { app: module, args, env: { EFFECTS_URL: url }, ...release });
   const logOf = (name: string) => port.command('LRANGE', `did:${name}`, 0, -1) as Promise<string[]>;
   const send = (name: string, program: Part, isInstant: boolean) =>
     manager.createJob('waits.program', { args: [name, program, isInstant] });
@@ -110,6 +149,52 @@ test(
       const [outcome, log] = [outcomeOf(await ended(id)), await logOf(name)];
       const seen = { program, outcome, effects: [...new Set(effectsIn(log))], repeated: repeatedIn(log) };
       expect(seen).toEqual({ program, ...expected, repeated: [] });
+    }
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  `one transient failure, and a retry or resume, change neither outcomes nor effects (seed ${seed})`,
+  async () => {
+    const random = seededRandom(seed + 300);
+    const cures = Array.from({ length: 16 }, (_, n) => (n % 2 === 0 ? 'retry' : 'resume'));
+    const programs = cures.map((cure) => withStumble(random, randomPart(random, 2, false, UNCAUGHT), cure));
+    const { jobs, logOf, ended, manager, port } = await open(programs, ['-c', '20']);
+    const check = async ({ id, name, program, expected }: (typeof jobs)[number], n: number): Promise<void> => {
+      const first = await ended(id);
+      const outcome = outcomeOf(cures[n] === 'retry' ? first : await ended(await manager.resumeJob(id)));
+      expect({ program, outcome, effects: effectsIn(await logOf(name)) }).toEqual({ program, ...expected });
+      expect(await port.command('EXISTS', `stumbled:${name}`)).toBe(1);
+    };
+    await Promise.all(jobs.map(check));
+  },
+  TIMEOUT_MS,
+);
+
+((await whyNotReleased(RELEASE)) === undefined ? test : test.skip)(
+  `a worker of 1.2.0 and a current one continue each other's jobs (seed ${seed})`,
+  async () => {
+    const random = seededRandom(seed + 400);
+    const programs = Array.from({ length: 10 }, () => randomPart(random, 3, true, RELEASED));
+    const checkout = await releasedCheckout(RELEASE);
+    // There, `celeriac` is the released package.
+    copyFileSync(module, join(checkout, 'waits.mjs'));
+    const { jobs, logOf, ended, start, worker: first } = await open(programs, ['-c', '20']);
+    const lines = async () => (await Promise.all(jobs.map(({ name }) => logOf(name)))).flatMap(effectsIn).length;
+    const total = jobs.flatMap(({ expected }) => expected.effects).length;
+    let worker = first;
+    for (const [share, next] of [
+      [0.2, { checkout, app: join(checkout, 'waits.mjs') }],
+      [0.6, {}],
+    ] as const) {
+      await until('some effects', async () => (await lines()) >= share * total, TIMEOUT_MS / 3);
+      await worker.stop();
+      worker = await start(next);
+    }
+    for (const { id, name, program, expected } of jobs) {
+      const outcome = outcomeOf(await ended(id));
+      expect({ program, outcome, effects: effectsIn(await logOf(name)) }).toEqual({ program, ...expected });
     }
   },
   TIMEOUT_MS,
