@@ -38,6 +38,7 @@ import { serverFacts, serverFindings } from './server.ts';
 import { settingsFindings } from './settings.ts';
 import { unackedFacts, unackedFindings } from './unacked.ts';
 import { visibilityFindings, visibilityTimeouts } from './visibility.ts';
+import { annotated } from '../../tasks/annotations.ts';
 import { isBuiltinTask } from '../../protocol/builtin-tasks.ts';
 
 /** Connection options that fail fast if a server does not respond. */
@@ -65,7 +66,9 @@ export async function examineSetup(app: Celeriac, replyTimeoutSeconds: number, r
   const { config } = app;
   const settings = brokerSettings(config, 'write');
   const { target, visibilityTimeoutSeconds } = settings;
-  const tasks = [...app.registry].filter(({ name }) => !isBuiltinTask(name));
+  const tasks = [...app.registry]
+    .filter(({ name }) => !isBuiltinTask(name))
+    .map((task) => annotated(task, config.taskAnnotations));
   let brokerRunId: string | null = null;
   const beatFindings: Finding[] = [];
   const brokerFindings = await withServer(target, async (redis) => {
@@ -100,7 +103,13 @@ export async function examineSetup(app: Celeriac, replyTimeoutSeconds: number, r
   return [
     ...brokerFindings,
     ...[...backendFindings, ...beatFindings].filter(({ text }) => !reported.has(text)),
-    ...settingsFindings({ config, warnings: await settingsWarnings(app), tasks, visibilityTimeoutSeconds }),
+    ...settingsFindings({
+      config,
+      warnings: await settingsWarnings(app),
+      tasks,
+      storesJobs: results !== null,
+      visibilityTimeoutSeconds,
+    }),
     ...machineFindings(machineFacts(config)),
   ];
 }

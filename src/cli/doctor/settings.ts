@@ -9,20 +9,24 @@ export interface SettingsFacts {
   readonly warnings: readonly string[];
   /** The app's tasks, excluding the built-in `celery.*` tasks. */
   readonly tasks: readonly TaskDefinition[];
+  /** True if the result backend is Redis. With another one, a job runs as a plain task. */
+  readonly storesJobs: boolean;
   readonly visibilityTimeoutSeconds: number;
 }
 
 const MAX_NAMES = 3;
 
-export function settingsFindings({ config, warnings, tasks, visibilityTimeoutSeconds }: SettingsFacts): Finding[] {
-  const acksLate = ({ options }: TaskDefinition): boolean => options.acksLate ?? config.taskAcksLate;
+export function settingsFindings(facts: SettingsFacts): Finding[] {
+  const { config, warnings, tasks, storesJobs, visibilityTimeoutSeconds } = facts;
+  const acksLate = ({ options }: TaskDefinition): boolean =>
+    options.acksLate ?? ((options.job === true && storesJobs) || config.taskAcksLate);
   const early = tasks.filter((task) => !acksLate(task)).map(({ name }) => name);
   const findings = warnings.map((warning) => surprises(warning));
   if (early.length > 0) {
     const names = `${early.slice(0, MAX_NAMES).join(', ')}${early.length > MAX_NAMES ? ' ...' : ''}`;
     findings.push(
       surprises(
-        `As in Celery, a task is lost if its worker is killed while it runs, unless it has acksLate: enable it for tasks that can safely run twice. Without it: ${names} (${early.length} of ${tasks.length})`,
+        `As in Celery, a task is lost if its worker is killed while it runs, unless it is a job or has acksLate: enable that for tasks that can safely run twice. Without it: ${names} (${early.length} of ${tasks.length})`,
       ),
     );
   }

@@ -81,16 +81,37 @@ test('doctor warns about risky acknowledgement and prefetch settings, and about 
     app.registry.get(name),
   );
   const found = texts(
-    settingsFindings({ config: app.config, warnings: [], tasks, visibilityTimeoutSeconds: 3600 }),
+    settingsFindings({ config: app.config, warnings: [], tasks, storesJobs: true, visibilityTimeoutSeconds: 3600 }),
   ).split('\n');
   expect(found).toEqual([
     expect.stringMatching(/^surprises: .*Without it: early \(1 of 2\)$/u),
     expect.stringMatching(/^delays: .*4 tasks per slot.*worker_prefetch_multiplier to 1$/u),
     expect.stringMatching(/^surprises: task_time_limit \(7200 s\) is longer/u),
   ]);
-  expect(texts(settingsFindings({ config: app.config, warnings: [], tasks: [], visibilityTimeoutSeconds: 3600 }))).toBe(
-    '',
-  );
+  expect(
+    texts(
+      settingsFindings({
+        config: app.config,
+        warnings: [],
+        tasks: [],
+        storesJobs: true,
+        visibilityTimeoutSeconds: 3600,
+      }),
+    ),
+  ).toBe('');
+});
+
+test.each([
+  ['names no job as lacking acksLate, unless it has turned that off', true, 'early (1 of 2)'],
+  ['names jobs as lacking acksLate if the result backend cannot store them', false, 'job, early (2 of 2)'],
+])('doctor %s', (_, storesJobs, names) => {
+  const app = new Celeriac('shop');
+  app.configure({ env: {} });
+  app.task('job', { job: true }, () => 1);
+  app.task('early', { job: true, acksLate: false }, () => 1);
+  const tasks = ['job', 'early'].map((name) => app.registry.get(name));
+  const facts = { config: app.config, warnings: [], tasks, storesJobs, visibilityTimeoutSeconds: 3600 };
+  expect(texts(settingsFindings(facts))).toContain(`Without it: ${names}`);
 });
 
 function texts(findings: readonly { readonly cost: string; readonly text: string }[]): string {
