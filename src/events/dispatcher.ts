@@ -104,9 +104,9 @@ export class EventDispatcher {
    *
    * @param type - `<group>-<subject>`, such as `task-started`.
    * @param fields - must be serializable. Otherwise the event is dropped and an error is logged.
+   * @param group - the group with whose events it is enabled and kept in order, if that is not its own.
    */
-  send(type: string, fields: EventFields = {}): void {
-    const group = eventGroup(type);
+  send(type: string, fields: EventFields = {}, group = eventGroup(type)): void {
     if (!this.#sends(group)) return;
     const chunk = this.#chunks.get(group);
     if (chunk === undefined) {

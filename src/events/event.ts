@@ -59,4 +59,7 @@ export function utcoffset(now: Date = new Date()): number {
  */
 export const OWN_ROUTING_KEY = 'task.celeriac';
 
+/** A run has ended with only waits left. `field` names the parked message in `unacked`. */
 export const SUSPENDED_EVENT = 'celeriac-suspended';
+/** A suspended task runs again. It replaces `task-started`, because monitors pair that with a `task-received`. */
+export const WOKEN_EVENT = 'celeriac-woken';

@@ -2,7 +2,7 @@
  * Converts task events to the state changes that the history stores. Events can come from any sender, so every field is
  * validated.
  */
-import { SUSPENDED_EVENT } from '../../events/event.ts';
+import { SUSPENDED_EVENT, WOKEN_EVENT } from '../../events/event.ts';
 import type { ReceivedEvent } from '../../events/receiver.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { cutText } from '../../util/values/cut-text.ts';
@@ -16,6 +16,7 @@ const STATES: ReadonlyMap<string, HistoryState> = new Map([
   ['task-received', 'RECEIVED'],
   ['task-started', 'STARTED'],
   [SUSPENDED_EVENT, 'STARTED'],
+  [WOKEN_EVENT, 'STARTED'],
   ['task-retried', 'RETRY'],
   ['task-succeeded', 'SUCCESS'],
   ['task-failed', 'FAILURE'],
@@ -64,7 +65,12 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean, secretNa
   const id = idString(event['uuid']);
   if (state === undefined || typeof id !== 'string' || id === '' || id.length > MAX_NAME_LENGTH) return null;
   const change = [id, state, eventTimeMs(event), cutText(event.hostname, MAX_NAME_LENGTH)] as const;
-  if (event.type === SUSPENDED_EVENT) return [...change, { isSuspended: true }];
+  if (event.type === WOKEN_EVENT) return [...change, {}, 'woken'];
+  if (event.type === SUSPENDED_EVENT) {
+    const { field } = event;
+    const isField = typeof field === 'string' && field.length <= MAX_NAME_LENGTH;
+    return [...change, { isSuspended: true, ...(isField && { field }) }];
+  }
   if (state === 'STARTED') {
     const eta = event['celeriac_eta'];
     return typeof eta === 'string' ? [...change, { eta: cutText(eta, MAX_NAME_LENGTH) }] : change;

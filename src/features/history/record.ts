@@ -142,8 +142,10 @@ export type Change = readonly [
   state: HistoryState,
   atMs: number,
   worker: string,
-  /** With `isSuspended`, the change is no start, but the end of that worker's last run. */
-  facts?: TaskFacts & { readonly isSuspended?: true },
+  /** With `isSuspended`, the change is no start, but the end of that worker's last run. `field` names its message. */
+  facts?: TaskFacts & { readonly isSuspended?: true; readonly field?: string },
+  /** Marks the start of a run that continues a suspended one. Earlier releases would copy a fact into the record. */
+  cause?: 'woken',
 ];
 
 /**

@@ -10,8 +10,15 @@ import { maskFacts } from './masking.ts';
 import { applyChange, type TaskRecord } from './record.ts';
 import type { SecretNames } from '../../util/values/secret-names.ts';
 
+interface Entry {
+  readonly record: TaskRecord;
+  readonly entryMs: number;
+  /** The field of its message in `unacked`, as of its latest suspension. */
+  readonly field?: string | undefined;
+}
+
 /** Tasks by id, ordered by the latest stream entry that mentions each task. */
-type Tasks = Map<string, { readonly record: TaskRecord; readonly entryMs: number }>;
+type Tasks = Map<string, Entry>;
 
 export class RecordedTasks {
   readonly #events: ChunkReader;
@@ -60,6 +67,11 @@ export class RecordedTasks {
     return task === undefined || isPartial ? copy : task;
   }
 
+  /** Returns the field of a suspended task's message in `unacked`, if its worker has reported it. */
+  fieldOf(id: string): string | undefined {
+    return this.#tasks.get(id)?.field;
+  }
+
   *[Symbol.iterator](): Generator<TaskRecord> {
     for (const [id, { record }] of this.#tasks) yield record.state === 'FAILURE' ? (this.get(id) ?? record) : record;
     for (const [id, { record }] of this.#failed) if (!this.#tasks.has(id)) yield record;
@@ -99,9 +111,10 @@ export class RecordedTasks {
       if (!isMasked && facts !== undefined) maskFacts(facts, this.#secretNames);
       const known = this.#tasks.get(id);
       const record = applyChange(known?.record, change, entryMs);
-      if (known?.entryMs === entryMs) continue;
+      const field = facts?.field ?? known?.field;
+      if (known?.entryMs === entryMs && known.field === field) continue;
       this.#tasks.delete(id);
-      this.#tasks.set(id, { record, entryMs });
+      this.#tasks.set(id, { record, entryMs, field });
     }
     if (chunk.gaps.length > 0) this.#gaps = [...this.#gaps, ...chunk.gaps];
   }

@@ -1,7 +1,7 @@
 /** Combines what the history has stored about a task: its events, the findings since then, and its kept failure. */
 import type { Failure } from './failures.ts';
 import type { Finding } from './findings.ts';
-import type { TaskRecord } from './record.ts';
+import type { TaskRecord, TaskStep } from './record.ts';
 
 /** An event is stored a moment after it was sent. It counts as later than a failure only if it is newer by more. */
 const RECORDING_DELAY_MS = 1000;
@@ -16,29 +16,25 @@ export function withFindings(recorded: TaskRecord, all: readonly Finding[]): Tas
   );
   const last = findings.at(-1);
   if (last?.note == null) return task;
-  const { state, atMs, worker, note, reason, exception } = last;
-  const steps = findings.map((finding) => ({
-    state: finding.state,
-    atMs: finding.atMs,
-    worker: finding.worker ?? '',
-    isDerived: true,
-    ...(finding.exception !== undefined && { exception: finding.exception }),
-  }));
-  const view: TaskRecord = {
-    ...task,
-    state,
-    atMs,
-    worker,
-    note,
-    ...(reason && { reason }),
-    steps: [...task.steps, ...steps],
-  };
+  const { state, worker, note, reason, exception } = last;
+  const steps = findings.reduce(withFinding, task.steps);
+  const { atMs } = steps.at(-1) ?? last;
+  const view: TaskRecord = { ...task, state, atMs, worker, note, ...(reason && { reason }), steps };
   if (state === 'SUCCESS' || exception !== undefined) {
     // These belong to an earlier attempt.
     delete view.exception;
     delete view.traceback;
   }
   return exception === undefined ? view : { ...view, exception };
+}
+
+/** A suspension whose event was missed ends the last run, as that event would have, and starts no other. */
+function withFinding(steps: TaskStep[], { state, atMs, worker, reason, exception }: Finding): TaskStep[] {
+  const last = steps.at(-1);
+  const suspension = reason === 'suspended' && { isSuspended: true };
+  if (suspension && last?.state === 'STARTED') return steps.with(-1, { ...last, ...suspension });
+  const error = exception !== undefined && { exception };
+  return [...steps, { state, atMs, worker: worker ?? '', isDerived: true, ...suspension, ...error }];
 }
 
 export function withFailure(

@@ -70,11 +70,12 @@ export class Tracker {
     const changed = new Map<string, Tracked>();
     const counted = (atMs: number): number => (atMs < nowMs - MAX_DELAY_MS ? nowMs : Math.min(atMs, nowMs));
     for (const change of changes) {
-      const [id, state, atMs, , facts] = change;
+      const [id, state, atMs, , facts, cause] = change;
       const known = changed.get(id) ?? this.#take(id);
-      // A suspension and the start after it belong to one attempt.
+      // A suspension and the start after it belong to one attempt. Workers of release 1.2.0 do not mark that start.
       const isSameAttempt =
-        state === 'STARTED' && (facts?.isSuspended === true || known?.record.reason === 'suspended');
+        state === 'STARTED' &&
+        (facts?.isSuspended === true || cause === 'woken' || known?.record.reason === 'suspended');
       const task = applyChange(known?.record, change, nowMs);
       const tracked = known ?? { record: task, wasFailed: false, waits: new Waits() };
       changed.set(id, tracked);

@@ -3,6 +3,7 @@
  * none of its settings. So this class observes it: a worker that accepts tasks without sending an event has them off.
  */
 import type { Celeriac } from '../../app/app.ts';
+import { WOKEN_EVENT } from '../../events/event.ts';
 import type { ReceivedEvent } from '../../events/receiver.ts';
 import { periodic } from '../../util/async/periodic.ts';
 import { sleep } from '../../util/async/sleep.ts';
@@ -17,7 +18,7 @@ interface Observation {
 }
 
 /** Events that only workers send. `task-sent` comes from clients too. */
-const TASK_EVENTS = ['task-received', 'task-started', 'task-succeeded', 'task-failed', 'task-retried'];
+const TASK_EVENTS = ['task-received', 'task-started', 'task-succeeded', 'task-failed', 'task-retried', WOKEN_EVENT];
 /** How much earlier or later than the count of its task an event may arrive. */
 const SLACK_MS = 1500;
 /** Decoding every event is costly. So after a window with many events, this class's own subscription pauses. */

@@ -6,7 +6,7 @@
  */
 import { sentAtMs } from '../../broker/base/delivery-tag.ts';
 import type { EventDispatcher } from '../../events/dispatcher.ts';
-import { OWN_ROUTING_KEY, SUSPENDED_EVENT, type EventFields } from '../../events/event.ts';
+import { SUSPENDED_EVENT, WOKEN_EVENT, type EventFields } from '../../events/event.ts';
 import { toAwareIsoString } from '../../protocol/values/iso8601.ts';
 import { followersOf } from '../../protocol/followers.ts';
 import type { TaskEmbed, TaskHeaders } from '../../protocol/task-message.ts';
@@ -14,6 +14,7 @@ import { idToWrite } from '../../protocol/typed-ids.ts';
 import type { Request } from '../request/request.ts';
 import type { TaskType } from '../request/task-type.ts';
 import { isLaterAttempt } from '../../protocol/origin.ts';
+import { waitsOf } from '../../protocol/waits.ts';
 
 /** The headers that a `task-received` event needs. */
 export type ReceivedEventHeaders = Pick<
@@ -96,8 +97,9 @@ export class TaskEvents {
   }
 
   /** Differs from Celery: a task that has waited in Redis reports its ETA again, because it may have been rescheduled. */
-  started({ type, id, headers, delivery }: Request): void {
+  started({ type, id, headers, delivery, envelope }: Request): void {
     if (!this.isEnabled(type)) return;
+    if (waitsOf(envelope) !== null) return this.#events.send(WOKEN_EVENT, { uuid: idToWrite(id) }, 'task');
     const eta = delivery.isDue ? toAwareIsoString(headers.eta) : null;
     this.#events.send('task-started', { uuid: idToWrite(id), ...(eta !== null && { celeriac_eta: eta }) });
   }
@@ -120,8 +122,8 @@ export class TaskEvents {
   }
 
   /** Reports that a run has ended with only waits left. Celery's monitors ignore this event, and keep showing STARTED. */
-  suspended({ type, id }: Request): void {
-    if (this.isEnabled(type)) this.#events.sendCustom(SUSPENDED_EVENT, { uuid: idToWrite(id) }, OWN_ROUTING_KEY);
+  suspended({ type, id, delivery: { field } }: Request): void {
+    if (this.isEnabled(type)) this.#events.send(SUSPENDED_EVENT, { uuid: idToWrite(id), field }, 'task');
   }
 
   /**

@@ -17,11 +17,11 @@ export class ReceivedReporter {
 
   /**
    * Reports a task that will run now or later. A message that comes back after waiting in Redis for its ETA or a limit
-   * is skipped, because the worker that first received it already reported it.
+   * is skipped, and so is that of a suspended task, because the worker that first received it already reported it.
    */
   received(request: Request): void {
     const { type, headers, delivery } = request;
-    if (delivery.isDue || (headers.eta !== null && waitsOf(request.envelope) !== null)) return;
+    if (delivery.isDue || waitsOf(request.envelope) !== null) return;
     if (!isReportedBySender(headers)) this.#events.received(type, headers, request);
     emitReceived(request, this.#logger);
     this.#log(request);
