@@ -218,6 +218,18 @@ export function readWireException(stored: unknown): WireException | null {
   };
 }
 
+/**
+ * Like `readWireException`, but never throws. A task can store any value with the state FAILURE or REVOKED. Such a value
+ * becomes the argument of a plain `Exception`.
+ */
+export function storedException(stored: unknown): WireException | null {
+  try {
+    return readWireException(stored);
+  } catch {
+    return { exc_type: 'Exception', exc_message: [stored], exc_module: 'builtins' };
+  }
+}
+
 /** Formats an exception like Python's `repr`, such as `ValueError('a', 1)`. Used in events and chord errors. */
 export function exceptionRepr(exception: WireException): string {
   return callRepr(exception.exc_type.slice(exception.exc_type.lastIndexOf('.') + 1), exception.exc_message);

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import type { ChordPart, AddPartReply } from '../../backend/chords.ts';
 import { asSignature } from '../signature.ts';
 import { BackendError } from '../../errors.ts';
-import { exceptionRepr, readWireException, toWireException, type WireException } from '../../protocol/exceptions.ts';
+import { exceptionRepr, storedException, toWireException, type WireException } from '../../protocol/exceptions.ts';
 import { PROPAGATE_STATES } from '../../protocol/states.ts';
 import { forwarded } from '../../protocol/forwarding.ts';
 import { plainForm } from '../../protocol/serializers/verbatim.ts';
@@ -124,7 +124,7 @@ async function readResults(groupId: string, ports: FollowUpPorts): Promise<unkno
 }
 
 function dependencyError({ taskId, result }: ChordPart): ChordError {
-  const cause: WireException = readWireException(result) ?? {
+  const cause: WireException = storedException(result) ?? {
     exc_type: 'Exception',
     exc_message: [result],
     exc_module: 'builtins',

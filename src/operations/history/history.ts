@@ -41,7 +41,7 @@ import type { RevokeReport, RevokeWaitingOptions } from '../waiting/waiting-acti
 import { WorkflowGraph } from '../workflow/workflow-graph.ts';
 import type { Workflow } from '../workflow/workflow-types.ts';
 import { departedWorkers, type DepartedWorker } from './departed-workers.ts';
-import { storedResult, type HistoryPorts } from '../rerun/ports.ts';
+import type { HistoryPorts } from '../rerun/ports.ts';
 import type { Rerun, RerunOptions } from '../rerun/rerun.ts';
 import { SourceQueues } from '../rerun/source-queues.ts';
 import { TaskStates, type WatchPorts } from './task-states.ts';
@@ -447,7 +447,9 @@ export class TaskHistory {
       task.state === 'FAILURE' ? task.traceback === undefined : task.state === 'SUCCESS' && task.note !== undefined;
     if (!isLacking) return copy;
     const { withStoredOutcome } = await import('./on-demand.ts');
-    return withStoredOutcome(copy, await storedResult(ports, task.id), ports.config);
+    const backend = await ports.backend();
+    const [stored = null] = backend.isEnabled ? await backend.fetchMany([task.id]) : [];
+    return stored instanceof Error ? copy : withStoredOutcome(copy, stored, ports.config);
   }
 
   async #failedIds(filter: TaskFilter): Promise<string[]> {

@@ -4,14 +4,14 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { TaskRecord } from '../../features/history/record.ts';
-import { exceptionRepr, failedPartOf, readWireException } from '../../protocol/exceptions.ts';
+import { exceptionRepr, failedPartOf, storedException } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { FAILURE } from '../../protocol/states.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import { dropsIn } from '../health/reading/drops.ts';
-import { storedResult, type HistoryPorts } from './ports.ts';
+import type { HistoryPorts } from './ports.ts';
 
 export interface NeverRanPorts extends HistoryPorts {
   /** Returns the task's details from the recorded events. */
@@ -32,7 +32,7 @@ export async function whyDiscarded(ports: NeverRanPorts, id: string, stored: Tas
     stored?.status === FAILURE &&
     stored.parentId === null &&
     !stored.traceback &&
-    readWireException(stored.result)?.exc_type === 'NotRegistered';
+    storedException(stored.result)?.exc_type === 'NotRegistered';
   if (stored?.extra['args'] != null || (!isStored && (drop === undefined || recorded?.traceback !== undefined)))
     return null;
   return (
@@ -44,7 +44,7 @@ export async function whyDiscarded(ports: NeverRanPorts, id: string, stored: Tas
 /** Returns why the task did not run and which task to look at, or null if its result does not show that. */
 export async function whyNeverRan(ports: NeverRanPorts, stored: TaskMeta): Promise<string | null> {
   if (hasWorker(stored)) return null;
-  const error = readWireException(stored.result);
+  const error = storedException(stored.result);
   const part = error === null ? null : failedPartOf(exceptionRepr(error));
   if (part !== null) return `it waited for a chord whose part ${part} failed, so it never ran. Send the chord again`;
   // Only an extended result names the worker.
@@ -65,9 +65,10 @@ function hasWorker({ extra }: TaskMeta): boolean {
 async function withSameFailure(ports: NeverRanPorts, { dateDone, result, traceback }: TaskMeta): Promise<string[]> {
   const doneAtMs = parseIso8601(dateDone ?? '')?.epochMs;
   const ids = doneAtMs === undefined ? [] : ports.failedAround(doneAtMs).slice(0, MAX_COMPARED);
-  const metas = await Promise.all(ids.map((id) => storedResult(ports, id)));
+  const metas = await (await ports.backend()).fetchMany(ids);
   return ids.filter((_, at) => {
     const meta = metas[at];
-    return meta != null && hasWorker(meta) && meta.traceback === traceback && isDeepStrictEqual(meta.result, result);
+    if (meta === undefined || meta instanceof Error) return false;
+    return hasWorker(meta) && meta.traceback === traceback && isDeepStrictEqual(meta.result, result);
   });
 }

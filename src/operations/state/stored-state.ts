@@ -2,7 +2,6 @@
  * Reads a task's Celery state from the result backend. For a job (a task that can be paused and resumed), also reads
  * the job's status.
  */
-import { DecodeError } from '../../errors.ts';
 import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { Flags } from '../../features/history/flags.ts';
@@ -13,7 +12,7 @@ import { factsOf } from '../../features/jobs/store/facts.ts';
 import { jobKeysAt } from '../../features/jobs/store/keys.ts';
 import { statusOf, type JobStatus } from '../../features/jobs/store/status.ts';
 import { JobStore, type StoredJob } from '../../features/jobs/store/store.ts';
-import { exceptionRepr, readWireException } from '../../protocol/exceptions.ts';
+import { exceptionRepr, storedException } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { FAILURE, IGNORED, READY_STATES, REVOKED, STARTED } from '../../protocol/states.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
@@ -84,10 +83,8 @@ export async function storedStates(ports: Ports, ids: readonly string[]): Promis
   for (let from = 0; from < ids.length; from += CHUNK) {
     const chunk = ids.slice(from, from + CHUNK);
     const [metas, jobs] = await Promise.all([backend.fetchMany(chunk), store?.read(chunk)]);
-    for (const [at, meta] of metas.entries()) {
+    for (const [at, meta] of metas.entries())
       if (!(meta instanceof Error)) states.set(chunk[at] as string, stateOf(meta, jobs?.[at], ports));
-      else if (!(meta instanceof DecodeError)) throw meta;
-    }
   }
   const expired = ids.filter((id) => states.get(id)?.revokeReason === 'expired');
   const revoked = await new Flags(ports.redis, new HistoryKeys(ports.settings.keys)).read('revoked', expired);
@@ -99,8 +96,8 @@ function stateOf(meta: TaskMeta, job: StoredJob | undefined, { config }: Ports):
   const { status: state, result, extra, groupId, parentId, dateDone } = meta;
   const status = job === undefined ? null : statusOf(factsOf(job, meta, null), Date.now());
   const ready = READY_STATES.has(state) ? (state as HistoryState) : null;
-  const error = state === FAILURE ? readWireException(result) : null;
-  const cause = state === REVOKED ? [readWireException(result)?.exc_message].flat()[0] : null;
+  const error = state === FAILURE ? storedException(result) : null;
+  const cause = state === REVOKED ? [storedException(result)?.exc_message].flat()[0] : null;
   return {
     state,
     taskName: textOrNull(extra['name']) ?? textOrNull(job?.meta?.task_name),

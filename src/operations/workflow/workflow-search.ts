@@ -10,7 +10,7 @@
 import type { Found } from '../../broker/places/place.ts';
 import { literalPartOf, Places } from '../../broker/places/places.ts';
 import type { SearchOptions } from '../../broker/places/search.ts';
-import { DecodeError } from '../../errors.ts';
+import { ContentDisallowedError, DecodeError } from '../../errors.ts';
 import { failedPartOf } from '../../protocol/exceptions.ts';
 import { followersOf, type Follower } from '../../protocol/followers.ts';
 import { idString } from '../../protocol/typed-ids.ts';
@@ -103,18 +103,13 @@ export class WorkflowSearch {
     const { isEnabled, chords, groups } = await this.#ports.backend();
     if (!isEnabled || this.#counted.has(groupId)) return;
     this.#counted.add(groupId);
-    const [size, saved] = await Promise.all([
-      chords.size(groupId),
-      groups.restore(groupId).catch((error: unknown) => {
-        if (error instanceof DecodeError) return null;
-        throw error;
-      }),
-    ]);
+    const [size, saved] = await Promise.all([chords.size(groupId), groups.restore(groupId).catch(unlessUnreadable)]);
     for (const id of taskIdsIn(Array.isArray(saved) ? saved[1] : null)) this.graph.add({ id, groupId });
-    if (size === null) return;
+    const parts = size === null ? null : await chords.read(groupId).catch(unlessUnreadable);
+    if (parts === null) return;
     const group = this.graph.group(groupId);
     group.size = size;
-    for (const { taskId } of await chords.read(groupId)) group.counted.add(taskId);
+    for (const { taskId } of parts) group.counted.add(taskId);
     // Leave room for the parts that have not finished.
     for (const id of [...group.counted].slice(0, MAX_NODES / 10)) this.graph.add({ id, groupId });
     if (group.counted.size > MAX_NODES / 10) this.graph.isTruncated = true;
@@ -206,6 +201,12 @@ export class WorkflowSearch {
     const running = await activeTasks(this.#fleet);
     await this.#readResults([...new Set([...running, ...nearest])].slice(0, MAX_CANDIDATES));
   }
+}
+
+/** One stored value that cannot be read must not hide the rest of the workflow. */
+function unlessUnreadable(error: unknown): null {
+  if (error instanceof DecodeError || error instanceof ContentDisallowedError) return null;
+  throw error;
 }
 
 /** Returns the task ids in a list of result tuples, which can contain groups. */

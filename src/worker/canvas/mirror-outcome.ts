@@ -5,7 +5,7 @@
 import type { Backend } from '../../backend/backend.ts';
 import { isFollowed } from '../../canvas/follow-ups/followers.ts';
 import { TaskRevokedError } from '../../errors.ts';
-import { readWireException, toWireException } from '../../protocol/exceptions.ts';
+import { storedException, toWireException } from '../../protocol/exceptions.ts';
 import type { ResultTuple, TaskMeta } from '../../protocol/result-meta.ts';
 import { FAILURE, REJECTED, REVOKED } from '../../protocol/states.ts';
 import type { Request } from '../request/request.ts';
@@ -36,7 +36,7 @@ export async function mirrorOutcome(
   const record = { state, result, traceback, groupId, parentId, children: children ?? [], endsCanvas: true };
   for (const taskId of ids) await backend.store({ ...record, taskId }, request.type.storeOptions);
   if (hasSucceeded) return followUps.count(request, state, result, children);
-  const exception = readWireException(result) ?? toWireException(new TaskRevokedError('revoked'));
+  const exception = storedException(result) ?? toWireException(new TaskRevokedError('revoked'));
   if (hasFailed) return followUps.fail(request, { exception, traceback }, ids.length > 0, children);
   const { chord, chain } = body.embed;
   await followUps.followCancelled({ id, groupId, groupIndex, chord, chain, headers: headers.custom }, exception);

@@ -1,7 +1,7 @@
 /** Finishes a duplicate of a unique task without running it, using the outcome of the task that held the key. */
 import { shouldStore } from '../../backend/should-store.ts';
 import { TaskRevokedError } from '../../errors.ts';
-import { readWireException, toWireException } from '../../protocol/exceptions.ts';
+import { storedException, toWireException } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { mirrorOutcome } from '../canvas/mirror-outcome.ts';
@@ -26,7 +26,7 @@ export async function settleJoined(
     else ports.events.revoked(request.type, request.id, 'duplicate', null);
     return;
   }
-  const exception = readWireException(result) ?? toWireException(new TaskRevokedError('duplicate'));
+  const exception = storedException(result) ?? toWireException(new TaskRevokedError('duplicate'));
   await storeFinalFailure(request, { exception, traceback }, ports, store);
   await endHold(request, 'ack', ports);
   // The task whose failure this duplicate shares has already logged the error. `isExpected` logs the copy at info level

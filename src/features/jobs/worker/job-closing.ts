@@ -11,7 +11,7 @@ import { resumedIds } from '../../../protocol/job-message.ts';
 import type { JobStatus } from '../store/status.ts';
 import { nowIso, type JobStore } from '../store/store.ts';
 import type { Logger } from '../../../log.ts';
-import { readWireException } from '../../../protocol/exceptions.ts';
+import { storedException } from '../../../protocol/exceptions.ts';
 import type { ResultRecord, TaskMeta } from '../../../protocol/result-meta.ts';
 import { FAILURE } from '../../../protocol/states.ts';
 import type { FollowUps } from '../../../worker/canvas/follow-ups.ts';
@@ -75,7 +75,7 @@ export async function closeIfFailed({ id, deliveryInfo }: Request, ports: JobClo
   if (task === undefined || task instanceof Error || task.status !== FAILURE) return;
   const [stored, message] = await Promise.all([store.readOne(id), store.messageIfValid(id)]);
   const { record } = stored;
-  const exception = readWireException(task.result);
+  const exception = storedException(task.result);
   if (record?.resumedAs == null || message === null || exception === null) return;
   // If the new job does continue this one, the stored failure is a copy of its own, and it has notified the canvas.
   const next = await store.messageIfValid(record.resumedAs);

@@ -32,7 +32,7 @@ import { FINAL_STATUSES, isLost, statusOf, type JobStatus } from '../store/statu
 import type { JobStore, StoredJob } from '../store/store.ts';
 import { inheritedMessage, nameSuccessor, markResumed, savedCheckpoint, withCheckpoint } from '../store/succession.ts';
 import type { Logger } from '../../../log.ts';
-import { readWireException } from '../../../protocol/exceptions.ts';
+import { storedException } from '../../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../../protocol/result-meta.ts';
 import { FAILURE, PENDING, REVOKED } from '../../../protocol/states.ts';
 import type { Request } from '../../../worker/request/request.ts';
@@ -321,7 +321,7 @@ function outcomeOf(task: TaskMeta | Error, status: 'completed' | 'cancelled'): T
 /** Returns true if the job failed with its own error. WorkerLostError does not count, so such a job is resumed. */
 function hasFailedItself(task: TaskMeta | Error): boolean {
   if (task instanceof Error || task.status !== FAILURE) return false;
-  return readWireException(task.result)?.exc_type !== 'WorkerLostError';
+  return storedException(task.result)?.exc_type !== 'WorkerLostError';
 }
 
 /** Gives a request the callbacks, errbacks, chain, chord and group membership of the job that it resumes. */

@@ -8,7 +8,7 @@ import type { AnySignature } from '../../../../canvas/signature.ts';
 import type { CoreApp } from '../../../../client/app.ts';
 import { BackendError, IllegalStateError, TimeoutError } from '../../../../errors.ts';
 import { newChildId } from '../../../../protocol/child-ids.ts';
-import { readWireException, toWireException } from '../../../../protocol/exceptions.ts';
+import { storedException, toWireException } from '../../../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../../../protocol/result-meta.ts';
 import { FAILURE, PENDING, READY_STATES, SUCCESS } from '../../../../protocol/states.ts';
 import { parseIso8601 } from '../../../../protocol/values/iso8601.ts';
@@ -300,7 +300,7 @@ export function failedCall(error: Error, retries: number): ChildCall {
 
 /** The error is copied, because the parent may wait for longer than the child's result is kept. */
 function failureOf({ status, result, traceback }: Outcome): Outcome {
-  return { status, traceback, result: readWireException(result) ?? toWireException(result) };
+  return { status, traceback, result: storedException(result) ?? toWireException(result) };
 }
 
 function dueTimeOf({ options: { eta, countdown } }: AnySignature): number {
