@@ -24,7 +24,7 @@ import { runsByName } from '../../operations/health/reading/runs.ts';
 import { readBroker, readResultServer } from '../../operations/health/reading/server.ts';
 import { StrandedChords } from '../../operations/health/reading/stranded-chords.ts';
 import { readUnseenJobs, type PendingJobs } from '../../operations/health/reading/unseen-jobs.ts';
-import { readUnstoredResults, type ResultPorts } from '../../operations/health/reading/unstored-results.ts';
+import { UnstoredResults, type ResultPorts } from '../../operations/health/reading/unstored-results.ts';
 import { jobKeys } from '../../features/jobs/store/keys.ts';
 import type { HungChord, Symptoms } from '../../operations/health/symptoms.ts';
 import { THRESHOLDS } from '../../operations/health/thresholds.ts';
@@ -58,6 +58,7 @@ export class Health {
   readonly #fronts: Fronts = new Map();
   readonly #stranded = new StrandedChords();
   readonly #blockedKeys = new BlockedKeys();
+  readonly #unstored = new UnstoredResults();
   readonly #jobs: PendingJobs | null;
   readonly #reading = new SingleFlight<Symptoms>();
   readonly #findWithoutEvents: () => Promise<string[]>;
@@ -176,7 +177,8 @@ export class Health {
   /** Journals are in the broker unless the results are in Redis. */
   async #openResults(): Promise<ResultPorts> {
     const backend = await this.#app.backend();
-    return { backend, journals: { redis: backend.redis ?? this.#app.broker, keys: jobKeys(this.#app.config) } };
+    const journals = { redis: backend.redis ?? this.#app.broker, keys: jobKeys(this.#app.config) };
+    return { backend, journals, searchPorts: (id) => this.#system.searchPorts(id) };
   }
 
   async #tasks(past: Past, records: readonly TaskRecord[]): Promise<Partial<Symptoms>> {
@@ -193,7 +195,7 @@ export class Health {
       blockingCalls: isRecording ? await this.#blockedKeys.read(ports, records).catch(unlessRefused) : [],
       blockedCalls: isRecording ? await readBlockedCalls(ports, records).catch(unlessRefused) : [],
       unseenJobs: hasEvents && this.#jobs !== null ? await readUnseenJobs(this.#jobs, past).catch(unlessRefused) : [],
-      unstoredResults: await readUnstoredResults(() => this.#openResults(), records).catch(unlessRefused),
+      unstoredResults: await this.#unstored.read(() => this.#openResults(), records).catch(unlessRefused),
       tasks: isRecording ? tasks : tasks.map((task) => ({ ...task, running: [] })),
     };
   }

@@ -143,6 +143,8 @@ export interface UnstoredResult {
   readonly name: string;
   readonly parentId: string;
   readonly atMs: number;
+  /** True if it has neither returned nor thrown, as after `Ignore`. */
+  readonly hasNoOutcome?: boolean;
 }
 
 /** A child that cannot start, because the tasks that wait for it keep what it needs. */

@@ -15,6 +15,9 @@ const MOVED_TASK =
 export const UNSTORED_ADVICE =
   "Give the called task's workers the same result_backend, and declare that task with ignore_result=False. Then cancel and restart the job, or send the task that waits again";
 
+export const NO_OUTCOME_ADVICE =
+  'Let the called task return or throw, instead of ending with Ignore or Reject. Then cancel and restart the job, or send the task that waits again';
+
 /** Returns the advice for a suspended task, from the first of its steps that wait. */
 export function waitAdvice(id: string, { kind, name, taskId = '' }: WaitingStep): string | null {
   if (kind === 'call') return whyAdvice(taskId);

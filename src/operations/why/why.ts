@@ -20,7 +20,7 @@ import type { OperationsPorts } from '../base/ports.ts';
 import { CONFIRM_AFTER_MS, MAX_MESSAGES } from '../state/survey.ts';
 import { withAwaitedSteps } from './awaited-steps.ts';
 import { jobAdvice } from './job-advice.ts';
-import { predecessorsOf } from './predecessors.ts';
+import { predecessorsOf } from '../workflow/predecessors.ts';
 import { QueueConsumers } from './queue-consumers.ts';
 import { stallAdvice } from './stall-advice.ts';
 import { schedulerOf } from '../base/worker-reports.ts';
@@ -200,8 +200,7 @@ class TaskLocator {
     // A task that replaced itself with a workflow runs again as the last task of that workflow.
     const mayFollow = verdict === null || verdict.state === 'IGNORED' || verdict.state === 'UNKNOWN';
     const waitsFor = mayFollow ? await predecessorsOf(this.#ports, this.#fleet, this.#search, this.#id, past) : null;
-    const isSender = waitsFor?.kind === 'task' && waitsFor.taskId === recorded?.parentId;
-    if (waitsFor !== null && !isSender) return { place: 'scheduled', waitsFor };
+    if (waitsFor !== null) return { place: 'scheduled', waitsFor };
     if (verdict?.state === 'IGNORED' || verdict?.state === 'REJECTED') return { place: 'ended' };
     return { place: 'unknown', worker: run?.hasStarted === true ? workerOf(run) : null };
   }

@@ -61,11 +61,14 @@ function unstoredResults({ unstoredResults: all = [] }: Symptoms): Condition[] {
     const calls = all.filter((call) => call.name === name);
     const ids = [...new Set(calls.map(({ parentId }) => parentId))];
     const parents = taskCount(pluralize(ids.length, 'task'), ids);
+    const remedy = calls.some(({ hasNoOutcome }) => hasNoOutcome)
+      ? `let ${name} return or throw, instead of ending with Ignore or Reject`
+      : `give the workers of ${name} the same result_backend, and declare it with ignore_result=False`;
     return condition('unstored-result', 'warning', {
       ...{ subject: name, cost: 'surprises', sinceMs: calls.at(-1)?.atMs ?? null },
       ...{ affected: ids.length, counts: [parents] },
       summary: `${name} has ended without storing its result, which keeps at least ${parents.text} waiting`,
-      next: `give the workers of ${name} the same result_backend, and declare it with ignore_result=False. Then cancel the tasks that wait, and send them again`,
+      next: `${remedy}. Then cancel the tasks that wait, and send them again`,
     });
   });
 }

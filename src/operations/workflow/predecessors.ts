@@ -7,7 +7,7 @@ import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { survey, type Surveyed } from '../state/survey.ts';
 import type { TaskPlace, WaitsFor } from '../state/task-location.ts';
-import { WorkflowSearch } from '../workflow/workflow-search.ts';
+import { WorkflowSearch } from './workflow-search.ts';
 
 const PLACE_OF_MESSAGE: Readonly<Record<Found['place'], TaskPlace>> = {
   queued: 'queued',
@@ -34,8 +34,9 @@ export async function predecessorsOf(
   await search.run(id, excerpt);
   const { graph } = search;
   const chord = [...graph.groups].find(([groupId, { bodyIds }]) => groupId === id || bodyIds.has(id));
-  const ids =
-    chord === undefined ? [...(graph.nodes.get(id)?.after ?? [])] : graph.partsOf(chord[0]).map((part) => part.id);
+  // A task that was sent once, and has replaced itself since, no longer waits for its sender.
+  const before = [...(graph.nodes.get(id)?.after ?? [])].filter((each) => each !== excerpt.task(id)?.parentId);
+  const ids = chord === undefined ? before : graph.partsOf(chord[0]).map((part) => part.id);
   const open = ids.filter((each) => chord?.[1].counted.has(each) !== true);
   const { surveyed } = await survey(ports, fleet, open, options);
   const missing = await Promise.all(
