@@ -3,11 +3,14 @@
  * between two steps. The check corrects statuses in the index, completes operations that a crashed manager started, and
  * fails jobs whose worker died.
  */
+import { isBackendOutage } from '../backend/retry.ts';
 import { BrokerConnectionError, JobConflictError } from '../errors.ts';
 import { closeJob } from '../features/jobs/store/ending.ts';
 import { FINAL_STATUSES, JOB_STATUSES, PAUSED } from '../features/jobs/store/status.ts';
 import { parseTimestamp, nowIso, type JobStore } from '../features/jobs/store/store.ts';
+import { WaitIndex } from '../features/jobs/store/wait-index.ts';
 import type { Logger } from '../log.ts';
+import { isOutOfMemory } from '../redis/base/classify-error.ts';
 import { LimitedSet } from '../util/values/limited-set.ts';
 import type { JobFinalizer } from './endings.ts';
 import { isHalfCancelled, indexEntryOf, type Job } from './job.ts';
@@ -28,6 +31,11 @@ export interface UnfinishedPorts {
  * Maximum number of jobs per status in one check. If there are more, the next check continues where this one stopped.
  */
 const MAX_JOBS_PER_CHECK = 500;
+/**
+ * Maximum number of suspended jobs that one check reads. They are read at all because the index misses what a Python
+ * manager or a worker of release 1.2.0 does to them.
+ */
+const MAX_SUSPENDED_PER_CHECK = 50;
 /** Minimum interval between two checks. */
 const MIN_CHECK_INTERVAL_MS = 250;
 const HOUR = 3600;
@@ -37,10 +45,12 @@ const UNFINISHED = JOB_STATUSES.filter((status) => !FINAL_STATUSES.has(status));
 export class UnfinishedJobs {
   readonly #ports: UnfinishedPorts;
   readonly #offsets = new Map<string, number>();
+  /** Counts the passes through the running jobs. Each pass reads another share of the suspended ones. */
+  #passes = 0;
   #checking: Promise<void> | undefined;
   #checkedAt = -Infinity;
-  /** Ids of jobs for which a send failure was already logged, so that it is not logged at every check. */
-  readonly #unsendable = new LimitedSet(1000, HOUR, secondsNow);
+  /** Ids of jobs for which a failure was already logged, so that it is not logged at every check. */
+  readonly #failed = new LimitedSet(1000, HOUR, secondsNow);
   /**
    * Resuming a job creates a new job. This set has the ids of old jobs whose new job was missing, or had finished
    * without updating the old one. They are repaired only if a later check finds the same, because another process may
@@ -81,8 +91,10 @@ export class UnfinishedJobs {
     const { store, reader, finishResume, ensureSent } = this.#ports;
     for (const { status, set } of this.#sets()) {
       const from = this.#offsets.get(set) ?? 0;
-      const ids = (await store.redis.command('ZREVRANGE', set, from, from + MAX_JOBS_PER_CHECK - 1)) as string[];
-      this.#offsets.set(set, ids.length < MAX_JOBS_PER_CHECK ? 0 : from + MAX_JOBS_PER_CHECK);
+      const page = (await store.redis.command('ZREVRANGE', set, from, from + MAX_JOBS_PER_CHECK - 1)) as string[];
+      this.#offsets.set(set, page.length < MAX_JOBS_PER_CHECK ? 0 : from + MAX_JOBS_PER_CHECK);
+      if (status === 'running' && from === 0) this.#passes += 1;
+      const ids = status === 'running' ? await this.#withFewSuspended(page) : page;
       const jobs = await reader.many(ids);
       const existing = jobs.filter((job) => job !== null);
       await this.#extendTtls(existing);
@@ -99,7 +111,9 @@ export class UnfinishedJobs {
         'it was resumed, but this manager cannot send the new job',
       );
       const open: Job[] = [];
-      for (const job of existing) if (job.status !== status && !(await this.#close(job))) open.push(job);
+      // A job that cannot be closed keeps its entry, so that a later check tries again.
+      for (const job of existing)
+        if (job.status !== status && (await this.#isolated(job, this.#close(job))) === false) open.push(job);
       await store.index.put(open.map(indexEntryOf));
       await store.index.drop(ids.filter((_, i) => jobs[i] === null));
     }
@@ -137,7 +151,7 @@ export class UnfinishedJobs {
         successor !== null && FINAL_STATUSES.has(successor.status) && !successor.isLost && !successor.isStopping;
       if (!isMissing && !hasEnded) continue;
       if (!this.#repairCandidates.has(job.jobId)) this.#repairCandidates.add(job.jobId);
-      else if (hasEnded) await finalizer.copyOutcome(job.jobId, successor);
+      else if (hasEnded) await this.#isolated(job, finalizer.copyOutcome(job.jobId, successor));
       else dead.push(job);
     }
     return dead;
@@ -152,15 +166,38 @@ export class UnfinishedJobs {
       try {
         await send(id);
       } catch (error) {
-        if (!this.#unsendable.has(id)) {
-          this.#ports.logger.error(`job ${id} waits: ${reason}`, { error });
-          this.#unsendable.add(id);
-        }
+        this.#logOnce(id, `job ${id} waits: ${reason}`, error);
         // If the broker is unreachable, skip the remaining jobs, because each send would wait and then fail in the same
         // way. A later check tries them again.
         if (error instanceof BrokerConnectionError) return;
       }
     }
+  }
+
+  /** Leaves out most of the suspended jobs. Whatever ends a wait also updates the index. */
+  async #withFewSuspended(ids: string[]): Promise<string[]> {
+    if (ids.length <= MAX_SUSPENDED_PER_CHECK) return ids;
+    const suspended = await new WaitIndex(this.#ports.store).among(ids);
+    const shares = Math.ceil(suspended.length / MAX_SUSPENDED_PER_CHECK);
+    const skipped = new Set(suspended.filter((_, at) => at % shares !== this.#passes % shares));
+    return ids.filter((id) => !skipped.has(id));
+  }
+
+  /** Resolves to undefined if the ending of this job fails, so that its data cannot keep other jobs from ending. */
+  async #isolated<Result>({ jobId: id }: Job, ending: Promise<Result>): Promise<Result | undefined> {
+    try {
+      return await ending;
+    } catch (error) {
+      if (isBackendOutage(error) || isOutOfMemory(error)) throw error;
+      this.#logOnce(id, `job ${id} has ended, but its final status cannot be stored`, error);
+      return undefined;
+    }
+  }
+
+  #logOnce(id: string, message: string, error: unknown): void {
+    if (this.#failed.has(id)) return;
+    this.#ports.logger.error(message, { error });
+    this.#failed.add(id);
   }
 
   /**

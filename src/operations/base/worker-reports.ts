@@ -44,12 +44,12 @@ const OBSTACLE_BY_AWAITS_TOKEN: ReadonlyMap<unknown, Obstacle> = new Map([
 ] as const);
 
 /**
- * Asks all workers which of the tasks they have.
+ * Asks all workers which of the tasks they have. The caller searches Redis itself, so celeriac workers are told not to.
  * @param isDetailed - for a single id. celeriac workers then say what the task waits for, and also list the tasks that
  * precede it in a workflow or belong to the group with that id. Python workers ignore it.
  */
 export async function queryTasks(fleet: Fleet, ids: readonly string[], isDetailed = false): Promise<WorkerReports> {
-  const args = { ids, ...(isDetailed && { celeriac_related: true }) };
+  const args = { ids, ...(isDetailed ? { celeriac_related: true } : { celeriac_local: true }) };
   return reportsIn(ids.length === 0 ? new Map() : await fleet.request('query_task', args));
 }
 

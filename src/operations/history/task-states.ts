@@ -140,6 +140,7 @@ export class TaskStates {
       operations,
       tasks: this,
       basisOf: (id) => this.#basisOf(id),
+      fieldOf: (id) => this.#readers.recorded.fieldOf(id),
       onFindings: async (findings) => {
         for (const finding of findings) this.#findings.remember(finding);
         if (this.#isWatching()) await this.#store(findings);

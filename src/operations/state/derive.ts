@@ -38,7 +38,7 @@ const RULES: readonly (readonly [applies: (evidence: Evidence) => boolean, Concl
   [(e) => !e.report && !isWaiting(e.message) && outcomeOf(e) === 'FAILURE',   asStored],
   [(e) => !e.report && e.message?.place === 'dead-letter',                    is('FAILURE', 'dead-letter', lastWorker)],
   [(e) => !e.report && isTaken(e.message) && e.run?.hasStarted === true,      is('STARTED', 'held', runner)],
-  [(e) => e.message !== undefined && waitsOf(e.message.envelope) !== null,    is('STARTED', 'suspended', lastWorker)],
+  [isSuspended,                                                              is('STARTED', 'suspended', lastWorker)],
   [(e) => isLaterAttempt(e.message?.envelope.headers ?? {}),                  is('RETRY', 'retry-waits', reporter)],
   [(e) => !e.report && e.message?.place === 'queued',                         is('PENDING', 'queued', noWorker)],
   [(e) => e.report !== undefined || e.message !== undefined,                  is('RECEIVED', 'dequeued', reporter)],
@@ -96,6 +96,12 @@ function outcomeOf({ stored: { outcome, doneAtMs }, task }: Evidence): HistorySt
 function deadHolder({ message, holder, run }: Evidence): string | null {
   if (holder !== undefined) return holder.isAlive ? null : holder.node;
   return isTaken(message) && run?.status === 'lost' ? run.worker : null;
+}
+
+/** A worker has the message of a suspended task while it checks the waits, and until a slot is free. */
+function isSuspended({ message, report, task }: Evidence): boolean {
+  if (message !== undefined) return waitsOf(message.envelope) !== null;
+  return report !== undefined && task?.reason === 'suspended';
 }
 
 function hasRecordedEnd({ task }: Evidence): boolean {

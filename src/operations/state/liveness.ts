@@ -55,6 +55,8 @@ export function openRunOf(
   const last = task?.steps.findLast(
     ({ state, isDerived }) => !ABSENT_STATES.has(state) && !(isStillHeld && isDerived === true && state === 'PENDING'),
   );
+  // No worker has a suspended task, although the stored state may still name one.
+  if (last?.isSuspended === true) return null;
   const step = isOnWorker(last) && (startedBy === null || startedBy === last.worker) ? last : undefined;
   const worker = step?.worker ?? startedBy;
   if (worker === null) return null;

@@ -9,13 +9,16 @@ import { Fleet } from '../base/fleet.ts';
 import { ABSENT_STATES } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { survey, type Surveyed } from './survey.ts';
+import { SuspendedTasks } from './suspended-tasks.ts';
 
 export interface CheckerPorts {
   readonly operations: OperationsPorts;
   /** The history's tasks as of its last refresh. `revision` changes whenever they do. */
-  readonly tasks: Iterable<TaskRecord> & { readonly revision: number };
+  readonly tasks: Iterable<TaskRecord> & { readonly revision: number; get(id: string): TaskRecord | undefined };
   /** Returns the basis of a finding for the task's present events, or null if it has none. */
   readonly basisOf: (taskId: string) => string | null;
+  /** Returns the field of a suspended task's message in `unacked`, if an event has reported it. */
+  readonly fieldOf: (taskId: string) => string | undefined;
   readonly onFindings: (findings: readonly Finding[]) => Promise<void>;
 }
 
@@ -37,24 +40,29 @@ export class StateChecker {
   readonly #running: Lane = { maxTasks: 1000, maxMessages: 100_000, notBefore: 0 };
   readonly #others: Lane = { maxTasks: 5000, maxMessages: 20_000, notBefore: 0 };
   /** Time of the last check, by task id. */
-  #checkedAt = new Map<string, number>();
-  #checkable: { readonly revision: number; readonly tasks: readonly TaskRecord[] } | undefined;
+  readonly #checkedAt = new Map<string, number>();
+  readonly #suspended: SuspendedTasks;
+  /** The tasks that may need a check, except those in `#suspended`. */
+  #checkable: readonly TaskRecord[] = [];
+  #revision: number | undefined;
 
   constructor(ports: CheckerPorts) {
     this.#ports = ports;
+    this.#suspended = new SuspendedTasks(ports.operations, ports.fieldOf);
   }
 
   /** Checks the tasks that are due. Each is checked less often the longer it has been quiet. */
   async checkDue(): Promise<void> {
+    this.#sortTasks();
+    const tasks = [...this.#checkable, ...(await this.#suspended.doubtful())];
     const now = Date.now();
-    const [running, others, checkedAt] = [[] as string[], [] as string[], new Map<string, number>()];
-    for (const task of this.#checkableTasks()) {
+    const running: string[] = [];
+    const others: string[] = [];
+    for (const task of tasks) {
       const last = this.#checkedAt.get(task.id);
-      if (last !== undefined) checkedAt.set(task.id, last);
       if (!isDue(task, last, now, maxPauseOf(task))) continue;
       (isRunning(task) || last === 0 ? running : others).push(task.id);
     }
-    this.#checkedAt = checkedAt;
     await Promise.all([this.#checkIn(this.#running, running), this.#checkIn(this.#others, others)]);
   }
 
@@ -71,13 +79,14 @@ export class StateChecker {
   }
 
   /** Most tasks have ended, so the history is searched for the others only after it has changed. */
-  #checkableTasks(): readonly TaskRecord[] {
+  #sortTasks(): void {
     const { tasks: all } = this.#ports;
-    if (this.#checkable?.revision === all.revision) return this.#checkable.tasks;
+    if (this.#revision === all.revision) return;
+    this.#revision = all.revision;
     const tasks: TaskRecord[] = [];
     for (const task of all) if (isCheckable(task)) tasks.push(task);
-    this.#checkable = { revision: all.revision, tasks };
-    return tasks;
+    for (const id of this.#checkedAt.keys()) if (!isCheckable(all.get(id))) this.#checkedAt.delete(id);
+    this.#checkable = this.#suspended.adopt(tasks);
   }
 
   async #checkIn(lane: Lane, due: string[]): Promise<void> {
@@ -94,6 +103,7 @@ export class StateChecker {
     const bases = new Map(ids.map((id) => [id, basisOf(id)]));
     for (const id of ids) this.#checkedAt.set(id, Date.now());
     const { surveyed, searchMs } = await survey(operations, await Fleet.open(operations), ids, { maxCount });
+    for (const each of surveyed.values()) this.#suspended.learn(each);
     const findings = [...surveyed].flatMap(([id, each]) => {
       const basis = basisOf(id);
       // An event that has arrived in the meantime is newer than the evidence.
@@ -104,8 +114,8 @@ export class StateChecker {
   }
 }
 
-function isCheckable({ state }: TaskRecord): boolean {
-  return OPEN_STATES.has(state) || ABSENT_STATES.has(state);
+function isCheckable(task: TaskRecord | undefined): boolean {
+  return task !== undefined && (OPEN_STATES.has(task.state) || ABSENT_STATES.has(task.state));
 }
 
 function maxPauseOf(task: TaskRecord): number {

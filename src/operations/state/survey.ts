@@ -34,7 +34,9 @@ export async function survey(
   const pass = async (ids: readonly string[], isThorough: boolean): Promise<void> => {
     const past = await ports.past();
     const started = isThorough ? [] : ids.filter((id) => past.task(id)?.state === 'STARTED');
-    const known = { reports: (await queryTasks(fleet, started)).all, stored: await storedStates(ports, ids) };
+    // Only its message tells whether a task that does not run is new, retried or suspended.
+    const reports = (await queryTasks(fleet, started)).all.filter(({ place }) => place === 'running');
+    const known = { reports, stored: await storedStates(ports, ids) };
     const listed = new Set(known.reports.map(({ taskId }) => taskId));
     const mayRun = (id: string): boolean =>
       [null, 'FAILURE', 'REVOKED'].includes(known.stored.get(id)?.outcome ?? null);

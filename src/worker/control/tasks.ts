@@ -69,32 +69,38 @@ export function taskCommands(ports: TaskCommandPorts): CommandTable {
     dump_schedule: schedule,
     registered,
     dump_tasks: registered,
-    query_task: command('query_task', ['ids', ANY_KWARGS], async ({ ids, celeriac_related: isForWhy }) => {
-      // A task id may be a string or a UUID object. Convert the requested ids to strings, so that either form finds the
-      // task. Celery matches only the same type, and cannot encode a reply that contains a UUID.
-      const wanted = new Set(keysOf(ids).map(idString));
-      if (isTruthy(isForWhy)) {
-        const id = String([...wanted][0]);
-        return new Map([
-          ...related(id, 'reserved', [...state.starting, ...state.reserved], { awaits_token: false }),
-          ...related(id, 'reserved', rateLimits.waiting(), { awaits_token: true }),
-          ...related(id, 'active', state.active),
-        ]);
-      }
-      await transit.catchUp();
-      const found = new Map<unknown, unknown>();
-      for (const request of waiting())
-        if (wanted.has(request.id)) found.set(request.id, ['reserved', requestInfo(request)]);
-      for (const request of state.active)
-        if (wanted.has(request.id)) found.set(request.id, ['active', requestInfo(request)]);
-      // Look up the remaining ids among the messages that wait in Redis. Report a task that waits for its ETA
-      // (`parked`) as `scheduled`, a state that Celery 5.7 added to this reply. Report one that waits for a limit as
-      // `reserved`.
-      const missing = [...wanted].filter((id): id is string => typeof id === 'string' && !found.has(id));
-      for (const { id, place, reply } of missing.length === 0 ? [] : await deferred.find(missing))
-        found.set(id, [place === 'parked' ? 'scheduled' : 'reserved', reply.request]);
-      return new Map([...wanted].filter((id) => found.has(id)).map((id) => [id, found.get(id)]));
-    }),
+    query_task: command(
+      'query_task',
+      ['ids', ANY_KWARGS],
+      async ({ ids, celeriac_related: isForWhy, celeriac_local: local }) => {
+        // A task id may be a string or a UUID object. Convert the requested ids to strings, so that either form finds the
+        // task. Celery matches only the same type, and cannot encode a reply that contains a UUID.
+        const wanted = new Set(keysOf(ids).map(idString));
+        if (isTruthy(isForWhy)) {
+          const id = String([...wanted][0]);
+          return new Map([
+            ...related(id, 'reserved', [...state.starting, ...state.reserved], { awaits_token: false }),
+            ...related(id, 'reserved', rateLimits.waiting(), { awaits_token: true }),
+            ...related(id, 'active', state.active),
+          ]);
+        }
+        await transit.catchUp();
+        // The operations need neither the messages in Redis nor the arguments, of which one may fail the whole reply.
+        const isLocal = isTruthy(local);
+        const found = new Map<unknown, unknown>();
+        for (const request of waiting())
+          if (wanted.has(request.id)) found.set(request.id, ['reserved', requestInfo(request, isLocal)]);
+        for (const request of state.active)
+          if (wanted.has(request.id)) found.set(request.id, ['active', requestInfo(request, isLocal)]);
+        // Look up the remaining ids among the messages that wait in Redis. Report a task that waits for its ETA
+        // (`parked`) as `scheduled`, a state that Celery 5.7 added to this reply. Report one that waits for a limit as
+        // `reserved`.
+        const missing = [...wanted].filter((id): id is string => typeof id === 'string' && !found.has(id));
+        for (const { id, place, reply } of isLocal || missing.length === 0 ? [] : await deferred.find(missing))
+          found.set(id, [place === 'parked' ? 'scheduled' : 'reserved', reply.request]);
+        return new Map([...wanted].filter((id) => found.has(id)).map((id) => [id, found.get(id)]));
+      },
+    ),
   };
 }
 

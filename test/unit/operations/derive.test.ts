@@ -41,6 +41,7 @@ test.each<[string, string | null, object[]]>([
   ['a message with retries', 'RETRY retry-waits -', [message('queued', 1)]],
   ['a failed task that is queued again', 'PENDING queued -', [message('queued'), stored('FAILURE')]],
   ['a suspended message', 'STARTED suspended -', [{ message: { place: 'parked', envelope: { headers: {}, properties: { celeriac_waits: { steps: [], calls: [], values: [], untilMs: null, idleMs: 100 } } } } }]],
+  ['a suspended task that a worker checks', 'STARTED suspended recorded', [report('reserved'), GAVE_UP, task('STARTED', { reason: 'suspended' })]],
   ['a parked message', 'RECEIVED dequeued -', [message('parked')]],
   ['a reserved task', 'RECEIVED dequeued reporter', [report('reserved')]],
   ['a recorded success without a result', 'SUCCESS - recorded', [task('SUCCESS'), run('lost')]],

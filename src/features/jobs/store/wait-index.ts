@@ -2,7 +2,7 @@
  * The part of the job index that finds suspended jobs by their waits. The scripts that suspend, start, shelve and end a job
  * keep it up to date (lua/index-waits.lua). Workers of release 1.2.0 do not, so a list repairs it in both directions.
  */
-import type { WaitingStep } from '../../../protocol/waits.ts';
+import { WAIT_KINDS, type WaitingStep } from '../../../protocol/waits.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import * as reply from '../../../redis/scripting/reply.ts';
 import { defineScript } from '../../../redis/scripting/script.ts';
@@ -50,6 +50,14 @@ export class WaitIndex {
       ...(waitsFor === undefined ? [] : [this.#keys.index('waits', waitsFor)]),
       ...(waitingStep === undefined ? [] : [this.#keys.index('step', waitingStep)]),
     ];
+  }
+
+  /** Returns those of the jobs that the index lists as suspended. */
+  async among(ids: readonly string[]): Promise<string[]> {
+    const read = (kind: string): Promise<unknown> =>
+      this.#redis.command('ZMSCORE', this.#keys.index('waits', kind), ...ids);
+    const scores = (await Promise.all(WAIT_KINDS.map(read))) as (string | null)[][];
+    return ids.filter((_, at) => scores.some((ofKind) => ofKind[at] !== null));
   }
 
   /** Adds the suspended jobs that match a filter but are not indexed, unless any process has recently done so. */
