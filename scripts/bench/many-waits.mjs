@@ -1,6 +1,7 @@
 /**
  * Measures what many waiting jobs cost (docs/contributing/performance.md). For each kind of wait and each size, one worker
- * suspends the jobs and idles. It is then killed, all waits end, and a new worker drains the jobs.
+ * suspends the jobs, half of them after a call, and idles beside a manager. It is then killed, all waits end, and a new
+ * worker drains the jobs.
  *
  * Usage, after a build: node scripts/bench/many-waits.mjs [sleep,value,child] [1000,10000,100000]
  * All of it takes about an hour, and 1 GB.
@@ -21,10 +22,14 @@ const [kinds, sizes] = [process.argv[2] ?? 'sleep,value,child', process.argv[3] 
 );
 /** Two sweeps of the awaited calls. */
 const IDLE_MS = 40_000;
+/** For this long after the idle time, the worker gets two plain tasks a second. */
+const PROBE_MS = 10_000;
+/** Time for the manager to catch up with the events. */
+const SETTLE_MS = 15_000;
 /** A job keeps its slot for a second after it has sent a child. */
 const SLOTS = 1000;
 /** The sleeps end together, once a worker that suspends so many jobs a second has idled. */
-const MIN_PACE = 300;
+const MIN_PACE = 150;
 const PARKED = 'celeriac:parked:celery';
 
 const root = join(import.meta.dirname, '..', '..');
@@ -34,26 +39,41 @@ const app = new Celeriac('waits', urls);
 const manager = new JobManager(app);
 const [broker, backend] = [server.connect(0), server.connect(1)];
 const cwd = mkdtempSync(join(tmpdir(), 'celeriac-waits-'));
+const main = join(root, 'dist', 'cli', 'main.js');
 const tasks = `import { Celeriac } from '${pathToFileURL(join(root, 'dist', 'index.js')).href}';
 export const app = new Celeriac('waits', ${JSON.stringify(urls)});
 const now = app.task('now', () => Date.now());
 const job = { bind: true, job: true };
 app.task('new', job, (task) => task.step('step', () => 1));
-app.task('sleep', job, (task, endMs) => task.sleep('wait', new Date(endMs)));
-app.task('value', job, (task) => task.waitFor('wait'));
-app.task('child', job, (task) => task.call('wait', now.s().set({ queue: 'unconsumed' })));`;
+const waiting = (name, wait) =>
+  app.task(name, job, async (task, hasCall, endMs) => {
+    if (hasCall) await task.call('before', now.s());
+    await wait(task, endMs);
+  });
+waiting('sleep', (task, endMs) => task.sleep('wait', new Date(endMs)));
+waiting('value', (task) => task.waitFor('wait'));
+waiting('child', (task) => task.call('wait', now.s().set({ queue: 'unconsumed' })));`;
 
 let worker;
+let managerProcess;
+
+function launch(...command) {
+  return new ProcessTree({
+    file: process.execPath,
+    args: [main, '-A', './tasks.mjs', ...command, '-l', 'warning'],
+    cwd,
+  });
+}
+
 async function startWorker(queue = 'celery') {
   await worker?.stop();
-  const main = join(root, 'dist', 'cli', 'main.js');
-  const args = [main, '-A', './tasks.mjs', 'worker', '-Q', queue, '-c', String(SLOTS), '-l', 'warning'];
-  worker = new ProcessTree({ file: process.execPath, args, cwd });
+  worker = launch('worker', '-E', '-Q', queue, '-c', String(SLOTS));
 }
 
 const percent = (microseconds, ms) => `${(microseconds / ms / 10).toFixed(1)}%`;
-const parked = () => broker.zcard(PARKED);
 const completed = () => backend.zcard('celeriac:jobs:status:completed');
+const commands = async () => Number(/total_commands_processed:(\d+)/u.exec(await broker.info('stats'))[1]);
+const inLastWait = () => backend.zcard('celeriac:jobs:step:wait');
 const usedMemory = async () => Number(/used_memory:(\d+)/u.exec(await broker.info('memory'))[1]);
 const reach = (what, count, wanted) =>
   Promise.race([
@@ -63,7 +83,7 @@ const reach = (what, count, wanted) =>
 
 async function forEachJob(size, act) {
   for (let from = 0; from < size; from += 500)
-    await Promise.all(Array.from({ length: Math.min(500, size - from) }, (_, n) => act(`job-${from + n}`)));
+    await Promise.all(Array.from({ length: Math.min(500, size - from) }, (_, n) => act(`job-${from + n}`, n)));
 }
 
 /** Returns the longest time in which a plain task has started until `work` ended. */
@@ -89,11 +109,19 @@ async function paceOf(size) {
 }
 
 async function idle() {
-  const cpu = async () => [worker.cpuMicroseconds(), await server.cpuMicroseconds(), performance.now()];
-  const before = await cpu();
-  const startMs = await slowestStartDuring(sleep(IDLE_MS));
-  const [ofWorker, ofRedis, ms] = (await cpu()).map((value, at) => value - before[at]);
-  return [percent(ofWorker, ms), percent(ofRedis, ms), `${startMs} ms`, `${Math.round(worker.pssMebibytes())} MiB`];
+  const counters = async () => [
+    performance.now(),
+    await commands(),
+    worker.cpuMicroseconds(),
+    managerProcess.cpuMicroseconds(),
+    await server.cpuMicroseconds(),
+  ];
+  const before = await counters();
+  await sleep(IDLE_MS);
+  const [ms, count, ...cpu] = (await counters()).map((value, at) => value - before[at]);
+  const startMs = await slowestStartDuring(sleep(PROBE_MS));
+  const load = [Math.round((count * 1000) / ms), ...cpu.map((each) => percent(each, ms))];
+  return [...load, `${startMs} ms`, `${Math.round(worker.pssMebibytes())} MiB`];
 }
 
 /** Makes the periodic check of all messages due at once. Returns its share of a core in an hour, and the slowest start. */
@@ -132,12 +160,19 @@ async function endWaits(kind, size, endMs) {
 async function measure(kind, size) {
   await server.flush();
   const empty = await usedMemory();
-  const endMs = Date.now() + IDLE_MS + 30_000 + (size * 1000) / MIN_PACE;
-  await forEachJob(size, (taskId) => app.sendTask(kind, { taskId, args: kind === 'sleep' ? [endMs] : [] }));
+  const endMs = Date.now() + SETTLE_MS + IDLE_MS + PROBE_MS + 30_000 + (size * 1000) / MIN_PACE;
+  managerProcess = launch('manager', '--open-access', '--port', '0');
+  await until(() => broker.exists('celeriac:history:watcher'), {
+    what: 'the manager',
+    milliseconds: 60_000,
+    everyMs: 50,
+  });
+  await forEachJob(size, (taskId, n) => app.sendTask(kind, { taskId, args: [n % 2 === 0, endMs] }));
   await startWorker();
-  await reach('the jobs to wait', parked, size);
-  await sleep(5000);
+  await reach('the jobs to wait', inLastWait, size);
+  await sleep(SETTLE_MS);
   const figures = [Math.round(((await usedMemory()) - empty) / size), ...(await idle())];
+  await managerProcess.stop();
   if ((await completed()) > 0) throw new Error('the sleeps have ended too early, because the machine is too busy');
   figures.push(...(kind === 'sleep' ? ['-', '-'] : await checkAll(size)));
   figures.push(kind === 'child' ? await wakeOneParent() : '-');
@@ -155,11 +190,12 @@ try {
   console.log(`New jobs with one step drain at ${await paceOf(10_000)}.\n`);
   await worker.stop();
   console.log(
-    '| wait | jobs | bytes each | worker | Redis | slowest start | memory | hourly check | slowest start | wake-up | drain |',
+    '| wait | jobs | bytes each | commands/s | worker | manager | Redis | slowest start | memory | hourly check | slowest start | wake-up | drain |',
   );
   for (const kind of kinds)
     for (const size of sizes) console.log(`| ${[kind, size, ...(await measure(kind, Number(size)))].join(' | ')} |`);
 } finally {
+  await managerProcess?.stop();
   await worker?.stop();
   await manager.close();
   await app.close();
