@@ -5,7 +5,7 @@ import { SECONDS, row } from '../row.ts';
 
 export const JOBS = {
   celeriac_job_meta_prefix: row(text, 'job:meta:', 'Key prefix for job metadata.'),
-  celeriac_job_meta_expires: row(count(1), 604_800, 'How long job metadata is kept.', SECONDS),
+  celeriac_job_meta_expires: row(count(1), 604_800, 'How long job metadata is kept before the start and after the end.', SECONDS),
   celeriac_job_legacy_meta_prefix: row(
     text,
     'job_meta:',
@@ -22,7 +22,7 @@ export const JOBS = {
   celeriac_checkpoint_expires: row(
     count(1),
     86_400,
-    'How long a checkpoint is kept after the last save. The checkpoint of a paused job does not expire. Unless this is set, that of a failed job is kept as long as the job.',
+    'How long a checkpoint is kept after the last save. That of an unfinished job does not expire. Unless this is set, that of a failed job is kept as long as the job.',
     SECONDS,
   ),
   celeriac_job_log_prefix: row(text, 'job:log:', 'Key prefix for job logs.'),
