@@ -47,6 +47,7 @@ export class Upkeep {
   readonly #turnMs: number;
   /** Minimum time between two checks of a job. */
   readonly #checkMs: number;
+  #searching: Promise<void> | undefined;
 
   constructor(ports: LostJobsPorts) {
     this.#ports = ports;
@@ -67,18 +68,22 @@ export class Upkeep {
       const level = signal.aborted || isOutage(error) ? 'debug' : 'warn';
       this.#ports.logger[level]('Unfinished jobs could not be checked', { error });
     };
-    await this.turn(signal).catch(report);
-    await periodic(this.#turnMs / 1000, signal, () => this.turn(signal), report);
+    // A search may take long, and must not delay the renewals of the next turn.
+    const turn = async (): Promise<void> => {
+      if (await this.turn(signal)) this.search(signal).catch(report);
+    };
+    await turn().catch(report);
+    await periodic(this.#turnMs / 1000, signal, turn, report);
   }
 
-  /** Does nothing if any process of this broker has just had its turn. */
-  async turn(signal: AbortSignal): Promise<void> {
+  /** Returns false, and does nothing, if there are no jobs or any process of this broker has just had its turn. */
+  async turn(signal: AbortSignal): Promise<boolean> {
     const { redis, keys } = this.#ports.store;
     const sets = [...UNFINISHED, 'failed'].map((status) => keys.index('status', status));
-    if ((await redis.command('EXISTS', keys.index('kept'), ...sets)) === 0) return;
+    if ((await redis.command('EXISTS', keys.index('kept'), ...sets)) === 0) return false;
     await this.#lost.identifyBroker();
     const marker = keys.upkeep('turn', this.brokerId);
-    if ((await redis.command('SET', marker, '1', 'PX', Math.floor(this.#turnMs * 0.85), 'NX')) === null) return;
+    if ((await redis.command('SET', marker, '1', 'PX', Math.floor(this.#turnMs * 0.85), 'NX')) === null) return false;
     const dueMs = Date.now() - this.#checkMs;
     await this.#adopt('unfinished', UNFINISHED, Math.min(this.#lifetimeMs / 4, MAX_ADOPTION_SECONDS * 1000), signal);
     // There may be very many, and a job that fails later has been adopted before.
@@ -90,7 +95,13 @@ export class Upkeep {
       await this.#checkAll(jobs);
       if (jobs.length < PAGE_SIZE) break;
     }
-    await this.#lost.search(Math.max(this.#checkMs, MIN_MISSING_MS), signal);
+    return true;
+  }
+
+  /** Searches for the messages that the turns have not seen, unless a search is under way or was made recently. */
+  search(signal: AbortSignal): Promise<void> {
+    const search = (): Promise<void> => this.#lost.search(Math.max(this.#checkMs, MIN_MISSING_MS), signal);
+    return (this.#searching ??= search().finally(() => (this.#searching = undefined)));
   }
 
   async #adopt(name: string, statuses: readonly JobStatus[], everyMs: number, signal: AbortSignal): Promise<void> {
