@@ -5,7 +5,12 @@ import { SECONDS, row } from '../row.ts';
 
 export const JOBS = {
   celeriac_job_meta_prefix: row(text, 'job:meta:', 'Key prefix for job metadata.'),
-  celeriac_job_meta_expires: row(count(1), 604_800, 'How long job metadata is kept before the start and after the end.', SECONDS),
+  celeriac_job_meta_expires: row(
+    count(1),
+    604_800,
+    'How long job metadata is kept before the start and after the end.',
+    SECONDS,
+  ),
   celeriac_job_legacy_meta_prefix: row(
     text,
     'job_meta:',
