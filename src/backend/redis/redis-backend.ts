@@ -6,7 +6,7 @@
  * As in Celery, `result_persistent` has no effect on Redis.
  */
 import type { Config } from '../../config/config.ts';
-import { BackendError, ConfigError } from '../../errors.ts';
+import { BackendError, ConfigError, RedisReplyError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { ResultRecord, TaskMeta } from '../../protocol/result-meta.ts';
 import { FAILURE, READY_STATES, SUCCESS } from '../../protocol/states.ts';
@@ -188,7 +188,11 @@ export class RedisBackend implements Backend {
   }
 
   async #fetchOne(taskId: string, loadJson?: LoadJson): Promise<TaskMeta | Error> {
-    const payload = await this.#reader.add(taskId);
+    const payload = await this.#reader.add(taskId).catch((error: unknown) => {
+      if (isWrongType(error)) return error;
+      throw error;
+    });
+    if (payload instanceof Error) return payload;
     try {
       return await this.#decode(taskId, payload, loadJson);
     } catch (error) {
@@ -242,6 +246,11 @@ export class RedisBackend implements Backend {
     const meta = await this.#options.codec.decode(payload, loadJson);
     return loadJson === undefined ? this.#cache.put(taskId, meta) : meta;
   }
+}
+
+/** True if a read has failed because another program uses the key. */
+function isWrongType(error: unknown): error is BackendError {
+  return error instanceof BackendError && error.cause instanceof RedisReplyError && error.cause.reply === 'WRONGTYPE';
 }
 
 /**
