@@ -99,7 +99,10 @@ export class TaskEvents {
   /** Differs from Celery: a task that has waited in Redis reports its ETA again, because it may have been rescheduled. */
   started({ type, id, headers, delivery, envelope }: Request): void {
     if (!this.isEnabled(type)) return;
-    if (waitsOf(envelope) !== null) return this.#events.send(WOKEN_EVENT, { uuid: idToWrite(id) }, 'task');
+    if (waitsOf(envelope) !== null) {
+      this.#events.send(WOKEN_EVENT, { uuid: idToWrite(id) }, 'task');
+      return;
+    }
     const eta = delivery.isDue ? toAwareIsoString(headers.eta) : null;
     this.#events.send('task-started', { uuid: idToWrite(id), ...(eta !== null && { celeriac_eta: eta }) });
   }

@@ -149,7 +149,8 @@ test('a job that cannot be ended keeps no other job from ending', async () => {
 });
 
 test('why and the conditions name a child that has ended without an outcome, but not one that has replaced itself', async () => {
-  jest.replaceProperty(THRESHOLDS as { resultMs: number }, 'resultMs', 0);
+  const thresholds: { resultMs: number } = THRESHOLDS;
+  jest.replaceProperty(thresholds, 'resultMs', 0);
   onCleanup(() => void jest.restoreAllMocks());
   const later = app.task('later', { queue: 'unconsumed' }, () => 1);
   app.task('ignores', { trackStarted: true }, () => Promise.reject(new Ignore()));

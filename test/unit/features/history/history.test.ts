@@ -177,3 +177,10 @@ test("a postponed task's wait counts from its new ETA", () => {
   const { occurrences } = new Tracker(() => undefined).observe(changes, 902_000);
   expect(occurrences.find(({ kind }) => kind === 'waited')).toMatchObject({ seconds: 2, task: { eta: timeAt(900) } });
 });
+
+test('a wake is not counted as a start, even if the suspension has left the history', () => {
+  const woken = { type: 'celeriac-woken', uuid: 'a', hostname: 'w', timestamp: 902, local_received: 902 };
+  const change = changeOf(woken as unknown as ReceivedEvent, false, []) as Change;
+  expect(new Tracker(() => undefined).observe([change], 902_000).occurrences).toEqual([]);
+  expect(fold([change]).state).toBe('STARTED');
+});
