@@ -72,11 +72,12 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
   #progressReports = 0;
   /** The number of states that were stored before `#resumable` existed. */
   #earlyStates = 0;
+  #isStoringProgress = false;
 
   get #run(): ResumableRun {
     return (this.#resumable ??= new ResumableRun(
       this,
-      (...progress) => super.progress(...progress),
+      (...progress) => this.#storeProgress(...progress),
       this.#earlyStates,
     ));
   }
@@ -267,9 +268,22 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
     return this.#run.replace(signature, () => super.replace(signature));
   }
 
-  override async updateState(update: Parameters<CoreContext['updateState']>[0]): Promise<void> {
+  override async updateState(update: {
+    readonly state: string;
+    readonly meta?: unknown;
+    readonly taskId?: string;
+  }): Promise<void> {
+    const store = (): Promise<void> => super.updateState(update);
     const isOwn = (update.taskId ?? this.request.id) === this.request.id;
-    await (isOwn ? this.#storeUnlessReplayed(() => super.updateState(update)) : super.updateState(update));
+    await (isOwn && !this.#isStoringProgress ? this.#storeUnlessReplayed(store) : store());
+  }
+
+  /** Stores the PROGRESS state in any case. The core calls `updateState` for it before its first await. */
+  #storeProgress(...progress: Parameters<CoreContext['progress']>): Promise<void> {
+    this.#isStoringProgress = true;
+    const storing = super.progress(...progress);
+    this.#isStoringProgress = false;
+    return storing;
   }
 
   /** Resolves to false if an earlier run has stored this state. The progress would otherwise run backwards in each replay. */
@@ -301,7 +315,7 @@ export class TaskContext<App = unknown> extends CoreContext<App> {
     extra: Readonly<Record<string, unknown>> = {},
   ): Promise<void> {
     if (this.#resumable?.steps.isNested !== true) this.#progressReports += 1;
-    const isStored = await this.#storeUnlessReplayed(() => super.progress(current, total, message, extra));
+    const isStored = await this.#storeUnlessReplayed(() => this.#storeProgress(current, total, message, extra));
     if (isStored === false || !this.#isJob) return;
     if (partsOf(this).task.options.pauseOnProgress === true) await this.job.pauseAtProgress(current, total, extra);
     await this.job.keepProgress(current, total, extra);

@@ -400,11 +400,11 @@ export class CoreContext<App = unknown> extends TaskAttributes {
    * @param update.state - the state name, such as `PROGRESS`.
    * @param update.meta - the data stored as the result, which is an error for FAILURE, RETRY and REVOKED. Null by default.
    */
-  updateState(update: { readonly state: string; readonly meta?: unknown; readonly taskId?: string }): Promise<void> {
-    return this.#storeState(update);
-  }
-
-  async #storeState(update: Parameters<CoreContext['updateState']>[0]): Promise<void> {
+  async updateState(update: {
+    readonly state: string;
+    readonly meta?: unknown;
+    readonly taskId?: string;
+  }): Promise<void> {
     if (typeof update.state !== 'string' || update.state === '') {
       throw new TypeError(`task "${this.name}": updateState needs a state, such as "PROGRESS"`);
     }
@@ -435,7 +435,7 @@ export class CoreContext<App = unknown> extends TaskAttributes {
     const forProgressBars = { percent: percentage, description: message };
     const meta = { ...forProgressBars, ...extra, current, total, percentage, progress_percentage: percentage, message };
     this.#lastProgress = meta;
-    await this.#storeState({ state: 'PROGRESS', meta });
+    await this.updateState({ state: 'PROGRESS', meta });
   }
 
   /** Sends a custom event, such as `task-imported`, with the task's uuid and the given fields. */
