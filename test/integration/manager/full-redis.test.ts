@@ -36,10 +36,12 @@ test('every view loads, also from a manager that starts while Redis is full', as
   const idFor = (path: string): string =>
     path.startsWith('/jobs') ? jobId : path.includes('/queues/') ? 'unserved' : failedId;
   const paths = OPERATIONS.filter(({ method, id }) => method === 'get' && id !== 'streamJob').map(({ path }) =>
-    path.replace('{id}', path.startsWith('/history/workers/') ? encodeURIComponent(workerId) : idFor(path)),
+    path
+      .replace('{id}', path.startsWith('/history/workers/') ? encodeURIComponent(workerId) : idFor(path))
+      .replace(/\/step-\w+$/u, '$&?name=approval'),
   );
   const answers = [api, await startJobApi(url)].flatMap((manager) =>
-    [...paths, '/jobs?status=pending'].map(async (path) => {
+    [...paths, '/jobs?status=pending', '/jobs?waits_for=value'].map(async (path) => {
       const { status, text } = await manager.ask(keyOf('root'), 'GET', path);
       return status === 200 ? [] : [`${path}: ${text}`];
     }),
