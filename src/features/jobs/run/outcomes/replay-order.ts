@@ -80,7 +80,11 @@ export class ReplayOrder {
     const turns = this.#turns;
     this.#dismissInside(turn);
     if (takesTurn) turns.expect(turn);
-    return () => (takesTurn || turns.isHeld(turn) ? turns.take(turn) : void turns.dismiss(turn));
+    return () => {
+      if (takesTurn || turns.isHeld(turn)) return turns.take(turn);
+      turns.dismiss(turn);
+      return undefined;
+    };
   }
 
   /** Call this when the handler has ended. Returns the order of the last outcome that it has not asked for, or 0. */

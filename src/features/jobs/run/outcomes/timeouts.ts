@@ -8,7 +8,7 @@
 import { TimeoutError } from '../../../../errors.ts';
 import { readSafely } from '../../../../tasks/outcome/failure.ts';
 import { isReject, isRetry } from '../../../../tasks/outcome/predicates.ts';
-import { startOf, type StepFailure } from '../../store/journal-fields.ts';
+import { startOf, type StepFailure, type StepRecord } from '../../store/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
 
 const TIMED_OUT = '" has timed out while it waited for a value';
@@ -40,9 +40,10 @@ export function causesOf(thrown: unknown): Set<unknown> {
   return causes;
 }
 
-/** Returns true for a retry, snooze or requeue that names no error. */
+/** Returns true for a retry, snooze or requeue that names no reason, such as an error or a limit. */
 export function isBareRetry(thrown: unknown): boolean {
-  return isRetry(thrown) ? thrown.exc == null : isReject(thrown) && thrown.requeue;
+  if (!isRetry(thrown)) return isReject(thrown) && thrown.requeue;
+  return thrown.exc == null && thrown.plan.snooze?.postponeLimit !== true;
 }
 
 /**
@@ -50,9 +51,11 @@ export function isBareRetry(thrown: unknown): boolean {
  * retry answers no timeout up to this order, because the handler has moved on from it.
  */
 export function lastMoveOf(journal: Journal): number {
-  const moves = [
-    ...journal.steps.filter(({ state, kind }) => state !== 'completed' || kind === 'sleep' || kind === 'value'),
-    ...[...journal.notes('failures').values()].flat(),
-  ];
+  const isMove = ({ state, kind, order }: StepRecord): boolean => {
+    if (kind === 'sleep' || kind === 'value') return true;
+    // The failures of this attempt have notes. An earlier one counts only until another step has ended.
+    return state === 'failed' && kind === undefined ? (order ?? Infinity) >= journal.lastOrder : state !== 'completed';
+  };
+  const moves = [...journal.steps.filter(isMove), ...[...journal.notes('failures').values()].flat()];
   return moves.reduce((last, place) => Math.max(last, startOf(place)), 0);
 }

@@ -118,7 +118,7 @@ export class StepAttempt {
       this.#forgetInside(failures.reopened(error, this.#block.failedSteps)),
     ]);
     (task.job.isJob ? task.log : task.logger).warn(
-      `step "${name}" has failed, and is retried in ${seconds}s: ${reason}`,
+      `step "${name}" has failed, and gets retry ${retries + 1} in ${seconds}s: ${reason}`,
     );
     return true;
   }
@@ -164,9 +164,9 @@ export class StepAttempt {
   }
 
   /** Records a function that the next run must start again. @param last - undefined if that run continues this attempt */
-  #leave(last: StepRecord | undefined): Promise<unknown> | undefined {
-    if (this.#step.work.kind !== 'step') return undefined;
-    return this.#parts.journal.saveStep(last ?? { ...this.#record, isSuspended: true });
+  async #leave(last: StepRecord | undefined): Promise<void> {
+    if (this.#step.work.kind === 'step')
+      await this.#parts.journal.saveStep(last ?? { ...this.#record, isSuspended: true });
   }
 
   /**

@@ -44,7 +44,9 @@ function jobOf(handler: Handler) {
 
 function failsOnce(): () => void {
   let calls = 0;
-  return () => void ((calls += 1) === 1 && fail());
+  return () => {
+    if ((calls += 1) === 1) fail();
+  };
 }
 
 const isPaid = (task: TaskContext) => task.waitFor('paid', { timeout: 0 }).catch(() => false);
@@ -58,6 +60,7 @@ describe('a timeout of waitFor', () => {
     ['a later step snoozes', (task) => task.step('mail', () => task.snooze(1))],
     ['an item snoozes', (task) => task.processWithCheckpoints([1], () => task.snooze(1))],
     ['a retry follows another failure', (task) => task.step('mail', fail).catch(() => task.retry())],
+    ['a snooze postpones a limit', (task) => release(task).then(() => task.snooze(1, { postponeLimit: true }))],
     ['a snooze follows a sleep', (task) => task.sleep('nap', 0).then(() => task.snooze(1))],
     [
       'an item pauses',
@@ -132,6 +135,24 @@ describe('a timeout of waitFor', () => {
     expect(await run(isPaid)).toBe(false);
   });
 
+  test('stays if a run snoozes before it has reached the step that failed', async () => {
+    const { run, send } = jobOf((task) => isPaid(task).then(() => task.step('mail', fail)));
+    await run();
+    await send('paid', true);
+    await run((task) => isPaid(task).then(() => task.snooze(1)));
+    expect(await run(isPaid)).toBe(false);
+  });
+
+  test('is waited for again by a loop of retries in which a reminder has failed once', async () => {
+    const stumble = failsOnce();
+    const remind = (task: TaskContext) => task.step(`remind ${task.request.retries}`, stumble);
+    const { run, send } = jobOf(async (task) => (await isPaid(task)) || remind(task).then(() => task.retry()));
+    await run();
+    await run();
+    await send('paid', true);
+    expect(await run()).toBe(true);
+  });
+
   test('stays through the resume of a failed job, as 1.2.0 has stored it', async () => {
     const { run, send, fields, write } = jobOf((task) => isPaid(task).then(() => task.sleep('nap', 60)));
     await run();
@@ -158,7 +179,7 @@ describe('a timeout of waitFor', () => {
     const { run, pass } = jobOf(async (task) => {
       for (const month of [1, 2]) {
         await task.waitFor('cancel', { timeout: 60 }).catch(() => false);
-        await task.step(`charge ${month}`, () => void (month === 2 && stumble()));
+        await task.step(`charge ${month}`, month === 2 ? stumble : () => undefined);
       }
       return 'ended';
     });
@@ -339,7 +360,7 @@ describe('a step with retries', () => {
   test('is suspended for each delay, and does not start early', async () => {
     const { run, pass, attempts } = mailer(2, { retryBackoff: 60, retryJitter: false });
     const seen = [];
-    for (const seconds of [0, 50, 10, 110, 10]) {
+    for (const seconds of [0, 30, 30, 80, 40]) {
       pass(seconds);
       seen.push([await run(), attempts.length]);
     }
@@ -427,7 +448,7 @@ describe('a step with retries', () => {
     const { outcome, logs } = await runTask(job);
     expect(outcome.kind).toBe('success');
     expect(logs.map(({ message }) => message)).toEqual([
-      'step "mail" has failed, and is retried in 3600s: Error: refused',
+      'step "mail" has failed, and gets retry 1 in 3600s: Error: refused',
     ]);
   });
 
