@@ -30,6 +30,8 @@ export interface SearchOptions {
    * @defaultValue no limit
    */
   readonly maxCount?: number | undefined;
+  /** Maximum number of messages that one call scans. Redis serves no other client meanwhile. @defaultValue 1000 */
+  readonly pageSize?: number;
   /** Called after each page. */
   readonly onProgress?: ((progress: SearchProgress) => void) | undefined;
 }
@@ -175,13 +177,13 @@ export class Search {
     keys: readonly string[],
     source: Source,
   ): AsyncGenerator<readonly Hit[]> {
-    const { containing = [], maxCount = Infinity, onProgress } = this.#options;
+    const { containing = [], maxCount = Infinity, pageSize = PAGE_SIZE, onProgress } = this.#options;
     const texts = containing.length > MAX_TERMS ? [] : containing;
     for (let cursor = '', looked = 0; ;) {
       const page = await script.run(this.#redis, {
         keys,
         cursor,
-        maxCount: Math.min(PAGE_SIZE, maxCount - looked),
+        maxCount: Math.min(pageSize, maxCount - looked),
         texts,
       });
       cursor = page.cursor;

@@ -26,7 +26,7 @@ interface Change {
   readonly seconds: number;
 }
 
-const ADOPTION_PAGE = 1000;
+const ADOPTION_PAGE = 250;
 
 const CLAIM = defineScript({
   file: 'features/jobs/store/lua/job-claim-kept.lua',

@@ -109,7 +109,7 @@ export class LostJobs {
     const queues = [...new Set([...consumed, ...(await boundQueues(broker, this.#settings.keys, config))])];
     const size = Object.values(await places.countAll(queues)).reduce((sum, count) => sum + count);
     await redis.command('PEXPIRE', marker, Math.max(intervalMs, size * PAUSE_MS_PER_MESSAGE));
-    for await (const { place, taskId } of places.withIds(ids, { queues, otherQueues: true })) {
+    for await (const { place, taskId } of places.withIds(ids, { queues, otherQueues: true, pageSize: 2 * PAGE_SIZE })) {
       signal.throwIfAborted();
       if (place !== 'dead-letter') unseen.delete(taskId as string);
     }

@@ -6,6 +6,7 @@
 import type { Config } from '../../../config/config.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 import { periodic } from '../../../util/async/periodic.ts';
+import { errorMessage } from '../../../util/values/error-message.ts';
 import { lastSuccessor } from './current-job.ts';
 import { KeptJobs, type KeptJob } from './lifetime.ts';
 import { LostJobs, needsMessage, type LostJobsPorts } from './lost-jobs.ts';
@@ -80,7 +81,12 @@ export class Upkeep {
   async turn(signal: AbortSignal): Promise<boolean> {
     const { redis, keys } = this.#ports.store;
     const sets = [...UNFINISHED, 'failed'].map((status) => keys.index('status', status));
-    if ((await redis.command('EXISTS', keys.index('kept'), ...sets)) === 0) return false;
+    const existing = await redis.command('EXISTS', keys.index('kept'), ...sets).catch((error: unknown) => {
+      // An application without jobs needs no access to their keys.
+      if (errorMessage(error).includes('NOPERM')) return 0;
+      throw error;
+    });
+    if (existing === 0) return false;
     await this.#lost.identifyBroker();
     const marker = keys.upkeep('turn', this.brokerId);
     if ((await redis.command('SET', marker, '1', 'PX', Math.floor(this.#turnMs * 0.85), 'NX')) === null) return false;
@@ -146,7 +152,8 @@ export class Upkeep {
 
   /** Returns true for a job that has started or is shelved, and for a successor, which has steps before it starts. */
   async #isUnfinished({ id, record, meta, further }: KeptJob): Promise<boolean> {
-    if (record === null) return this.#ports.store.hasProgress(id);
+    // With a meta, it is a job of a Python worker.
+    if (record === null) return meta === null && this.#ports.store.hasProgress(id);
     // A Python manager deletes a job by deleting its meta and its state.
     if (record.shelvedAt !== null) return meta !== null || further !== null;
     return record.startedAt !== null || meta?.resumed_from != null || meta?.original_job_id != null;
@@ -156,7 +163,10 @@ export class Upkeep {
     const { store } = this.#ports;
     const { last, isSent } = await lastSuccessor(store, job);
     const { record } = last;
-    if (record === null ? !isSent || (await store.hasProgress(last.id)) : !record.hasEnded) {
+    // A manager completes an interrupted resume of a paused job.
+    const isComing = async (): Promise<boolean> =>
+      (!isSent && job.record?.hasEnded === false) || store.hasProgress(last.id);
+    if (record === null ? await isComing() : !record.hasEnded) {
       // A manager of an earlier release has not added the successor.
       if (isSent) await this.#kept.add([last.id], Date.now());
       return true;
