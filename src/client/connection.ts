@@ -50,6 +50,8 @@ export class Connection {
   /** The features' own writers of messages, which `idle` waits for. */
   readonly writers: { idle(): Promise<void> }[] = [];
   readonly events: EventDispatcher;
+  /** True if commands wait for an unreachable broker without a limit. @internal */
+  readonly retriesForever: boolean;
   readonly #ofProgram: Outlet;
   /** May overdraw a full Redis. The same as `#ofProgram` unless a worker runs. */
   readonly #ofWorker: Outlet;
@@ -62,6 +64,7 @@ export class Connection {
     const credit = Credit.of(config);
     const redis = retriesForever ? withOverdraft(port, { credit, kind: 'state' }) : port;
     this.redis = redis;
+    this.retriesForever = retriesForever;
     // Watch for outages from the start, so that the first question about a worker takes them into account.
     Leases.of(redis, config.celeriacLeaseSeconds);
     this.bindings = new Bindings(redis, keys, queues().exchangeTypes, () => queues().all);

@@ -37,7 +37,7 @@ import { JobSender } from './job-sender.ts';
 import { isHalfCancelled, isJobId, indexEntryOf, type Job } from './job.ts';
 import { JobList, type JobPage, type JobQuery } from './list.ts';
 import { Members } from '../features/jobs/store/members.ts';
-import { unlessUnreachable } from './outages.ts';
+import { outlastingOutage, unlessUnreachable } from './outages.ts';
 import { JobReader, type FollowedJob } from './reader.ts';
 import { Repair } from './repair.ts';
 import { conflict, Resumption } from './resumption.ts';
@@ -183,7 +183,7 @@ export class JobManager {
 
   async #pause(id: string): Promise<Job> {
     const { store } = await this.#open();
-    const job = await this.getJob(id);
+    const job = await this.#getInChange(id);
     if (isFinishedOrResumed(job)) return this.#pauseSuccessor(job);
     await store.setPause(id, job.taskName ?? '');
     // A worker shelves a suspended job only when its message comes back.
@@ -199,7 +199,7 @@ export class JobManager {
   async #pauseSuccessor(job: Job): Promise<Job> {
     const { store } = await this.#open();
     const { last } = await lastSuccessor(store, await store.readOne(job.jobId));
-    const next = last.id === job.jobId ? null : await this.findJob(last.id);
+    const next = last.id === job.jobId ? null : await this.#findInChange(last.id);
     if (next === null || isFinishedOrResumed(next)) throw conflict(job, 'paused');
     return this.#pause(next.jobId);
   }
@@ -251,7 +251,7 @@ export class JobManager {
 
   async #cancel(id: string): Promise<Job> {
     const { store, backend, finalizer } = await this.#open();
-    const job = await this.getJob(id);
+    const job = await this.#getInChange(id);
     if (FINAL_STATUSES.has(job.status) && !isCancelIncomplete(job, await store.readOne(id))) {
       return job.status === 'failed' ? this.#cancelFailed(job) : job;
     }
@@ -259,7 +259,7 @@ export class JobManager {
     // Read the job again now that it is marked as canceled in Redis. That mark blocks any further pause or resume, so
     // unlike the first read, this one cannot be outdated by either while the code below acts on it.
     const { record } = await store.readOne(id);
-    const now = await this.getJob(id);
+    const now = await this.#getInChange(id);
     if (now.status === 'completed' || now.status === 'failed') {
       // The job completed or failed just before `store.cancel`, which may have overwritten its stored status with
       // `cancelled`. Restore the real status, then start over to handle it as a finished job.
@@ -268,9 +268,9 @@ export class JobManager {
       return this.#cancel(id);
     }
     const next = record?.resumedAs ?? null;
-    if (next !== null && (await this.findJob(next)) !== null) {
+    if (next !== null && (await this.#findInChange(next)) !== null) {
       await this.#cancel(next);
-      return this.getJob(id);
+      return this.#getInChange(id);
     }
     // Resuming a job first stores the id of the new job that will continue it (`next`), and then creates that job. A
     // concurrent resume is between these two steps. Mark the new id as canceled in advance, so that the new job never
@@ -297,7 +297,7 @@ export class JobManager {
     await store.forgetProgress(id);
     const { last } = await lastSuccessor(store, await store.readOne(id));
     if (last.id === id) return job;
-    if ((await this.findJob(last.id)) !== null) return this.#cancel(last.id);
+    if ((await this.#findInChange(last.id)) !== null) return this.#cancel(last.id);
     // A successor has its progress before it exists, and the mark keeps it from starting. Without any, it has expired.
     if (await store.hasProgress(last.id)) await store.cancel(last.id).then(() => store.revokeChildren(last.id));
     return job;
@@ -332,7 +332,7 @@ export class JobManager {
 
   async #forget(id: string): Promise<void> {
     const { store, backend } = await this.#open();
-    const job = await this.getJob(id);
+    const job = await this.#getInChange(id);
     if (!FINAL_STATUSES.has(job.status)) throw conflict(job, 'forgotten: cancel it first');
     let stored = await store.readOne(id);
     // The worker stores the task's result first and then marks the job as finished in the job's own keys. Wait for that
@@ -439,6 +439,14 @@ export class JobManager {
     return unlessUnreachable(this, 'change', `cannot ${what}`, change);
   }
 
+  #getInChange(id: string): Promise<Job> {
+    return outlastingOutage(() => this.getJob(id));
+  }
+
+  #findInChange(id: string): Promise<Job | null> {
+    return outlastingOutage(() => this.findJob(id));
+  }
+
   #open(): Promise<Components> {
     this.#components ??= this.#openNow().catch((error: unknown) => {
       this.#components = undefined;
@@ -486,8 +494,8 @@ export class JobManager {
       store,
       backend,
       sender,
-      getJob: (id) => this.getJob(id),
-      find: (id) => this.findJob(id),
+      getJob: (id) => this.#getInChange(id),
+      find: (id) => this.#findInChange(id),
       reindex: (id) => this.#reindex(id),
     });
     const archive = new JobArchive({ store, backend, reader, repair });
@@ -497,7 +505,7 @@ export class JobManager {
   /** Reads the job, updates its entry in the job index, and returns it. */
   async #reindex(id: string): Promise<Job> {
     const { store } = await this.#open();
-    const job = await this.getJob(id);
+    const job = await this.#getInChange(id);
     await store.index.put([indexEntryOf(job)]);
     return job;
   }

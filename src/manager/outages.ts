@@ -6,8 +6,8 @@
 import { OutageTimeoutError, withOutageTimeout } from '../backend/redis/retrying-reads.ts';
 import { isBackendOutage, outageError } from '../backend/retry.ts';
 import { retryPolicy } from '../backend/retry-policy.ts';
-import type { CoreApp } from '../client/app.ts';
-import { BrokerConnectionError, RedisReplyError } from '../errors.ts';
+import { appParts, type CoreApp } from '../client/app.ts';
+import { BackendError, BrokerConnectionError, RedisReplyError } from '../errors.ts';
 import { jobsRedis } from '../features/jobs/store/jobs-redis.ts';
 import { isWorkerCode } from '../tasks/context/context.ts';
 import { errorMessage } from '../util/values/error-message.ts';
@@ -32,11 +32,25 @@ export async function unlessUnreachable<Result>(
   try {
     if (!redis.isReady) await withOutageTimeout(redis, maxOutageMs, redis.connect());
     effect = 'The change may have been made, or may be completed when Redis is back';
-    return await withOutageTimeout(redis, maxOutageMs, call());
+    // The broker may be another server, and in a program that hosts a worker its connection never gives up.
+    const broker = kind === 'change' ? manager.app[appParts].broker() : undefined;
+    const calling = broker?.retriesForever === true ? withOutageTimeout(broker.redis, maxOutageMs, call()) : call();
+    return await withOutageTimeout(redis, maxOutageMs, calling);
   } catch (cause) {
     if (!isBackendOutage(cause) || cause instanceof RedisReplyError) throw cause;
     const message = `${what}: ${errorMessage(cause)}${kind === 'change' ? `. ${effect}` : ''}`;
     const isOfSend = cause instanceof BrokerConnectionError && !(cause instanceof OutageTimeoutError);
     throw isOfSend ? new BrokerConnectionError(message, { cause }) : outageError(message, cause);
+  }
+}
+
+/** Repeats a read that gives up in the middle of a change, which would otherwise stay half made when Redis is back. */
+export async function outlastingOutage<Result>(read: () => Promise<Result>): Promise<Result> {
+  for (;;) {
+    try {
+      return await read();
+    } catch (error) {
+      if (!(error instanceof BackendError && error.cause instanceof OutageTimeoutError)) throw error;
+    }
   }
 }

@@ -65,6 +65,37 @@ test('a change that loses its connection names the job, and says that it may hav
   expect((await jobs.getJob(id)).taskName).toBe('expense');
 });
 
+test('a cancel that gives up halfway is completed when Redis is back', async () => {
+  const { app, jobs, id, disconnect, reconnect } = await start();
+  const look = jobs.getJob.bind(jobs);
+  const givenUp = deferred<string>();
+  jobs.getJob = async (asked) => {
+    const job = await look(asked);
+    if (job.status !== 'cancelled') return job;
+    jobs.getJob = look;
+    await disconnect();
+    const reading = look(asked);
+    givenUp.resolve(await messageOf(reading));
+    return reading;
+  };
+  expect(await messageOf(jobs.cancelJob(id))).toContain('may be completed when Redis is back');
+  await givenUp.promise;
+  await reconnect();
+  await until('the revoke', async () => (await app.asyncResult(id).state()) === 'REVOKED');
+});
+
+test('a change gives up on a separate broker in a program that hosts a worker', async () => {
+  const proxy = await Proxy.start(server.freshDb());
+  const app = autoClose(new Celeriac('shop', { brokerUrl: proxy.url, resultBackend: server.freshDb(), ...IMPATIENT }));
+  app.configure({ logger: keepingLogger([]) });
+  await testWorker(app).start();
+  proxy.refuse(true);
+  const message = await messageOf(autoClose(new JobManager(app)).createJob('expense', { queue: 'other' }));
+  proxy.refuse(false);
+  expect(message).toMatch(/^cannot create job .*: no connection to .* The change may have been made/u);
+  await app.broker.connect();
+});
+
 test('a stream, a call inside a task and the manager of the HTTP API wait for Redis', async () => {
   const { proxy, app, jobs, id, disconnect, reconnect } = await start();
   const api = await startJobApi(proxy.url, IMPATIENT);
