@@ -3,9 +3,17 @@
  * So its record is marked before it ends, and one of the workers that hear of its revoke claims the signal.
  */
 import { RedisReplyError } from '../../../errors.ts';
+import * as reply from '../../../redis/scripting/reply.ts';
+import { defineScript } from '../../../redis/scripting/script.ts';
 import type { JobStore } from './store.ts';
 
 const FIELDS = { mark: 'idle_cancel', claim: 'idle_cancel_signalled' };
+
+const CLAIM = defineScript({
+  file: 'features/jobs/store/lua/claim-idle-cancel.lua',
+  call: (record: string) => ({ keys: [record], args: [FIELDS.mark, FIELDS.claim] }),
+  reply: reply.flag,
+});
 
 /** Call this before the job is ended, which gives the record its TTL. */
 export async function markIdleCancel({ redis, keys }: JobStore, id: string): Promise<void> {
@@ -16,8 +24,6 @@ export async function markIdleCancel({ redis, keys }: JobStore, id: string): Pro
 }
 
 /** Returns true for at most one caller, and only for a marked job. */
-export async function claimIdleCancel({ redis, keys }: JobStore, id: string): Promise<boolean> {
-  const record = keys.record(id);
-  if ((await redis.command('HEXISTS', record, FIELDS.mark)) !== 1) return false;
-  return (await redis.command('HSETNX', record, FIELDS.claim, 1)) === 1;
+export function claimIdleCancel({ redis, keys }: JobStore, id: string): Promise<boolean> {
+  return CLAIM.run(redis, keys.record(id));
 }

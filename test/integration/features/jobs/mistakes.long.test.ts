@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { Celeriac, signals, type JobManager, type TaskContext } from '../../../../src/index.ts';
+import { claimIdleCancel, markIdleCancel } from '../../../../src/features/jobs/store/idle-cancels.ts';
 import { readBlockedCalls } from '../../../../src/operations/health/reading/blocked-calls.ts';
 import { fleetPortsOf } from '../../../../src/operations/health/reading/ports.ts';
 import { runTask } from '../../../../src/testing/run-task.ts';
@@ -81,6 +82,16 @@ describe('a child that needs what its parent keeps', () => {
     expect(await publish(9, 9)).toBe(9);
   });
 
+  test('is refused if their queue keeps the order', async () => {
+    const celeriacQueueLimits = { celery: { concurrency: 1, keepOrder: true } };
+    const ordered = autoClose(new Celeriac('ordered', { brokerUrl: url, resultBackend: url, celeriacQueueLimits }));
+    ordered.configure({ logger: keepingLogger([]) });
+    const save = ordered.task('save', () => 1);
+    const publish = ordered.task('publish', JOB, (task) => task.call('save', save.s()));
+    await testWorker(ordered).start();
+    await expect(resultOf((await publish.delay()).id)).rejects.toThrow('keepOrder limit "queue/celery"');
+  });
+
   test.each(['join', 'after'] as const)(
     'is refused if it would wait for the unique key, with %s',
     async (onDuplicate) => {
@@ -149,6 +160,15 @@ test('taskRevoked is sent once with the arguments and the reason, wherever a job
     'waiting duplicate',
     'waiting revoked',
   ]);
+});
+
+test('the claim of a signal does not bring back the record of a job that is forgotten meanwhile', async () => {
+  const id = await manager.createJob('hold');
+  const { store } = await manager.parts();
+  await markIdleCancel(store, id);
+  expect(await claimIdleCancel(store, id)).toBe(true);
+  await Promise.all([claimIdleCancel(store, id), store.redis.command('DEL', store.keys.record(id))]);
+  expect(await store.redis.command('EXISTS', store.keys.record(id))).toBe(0);
 });
 
 test('waitFor throws without a Redis result backend, except under runTask', async () => {
