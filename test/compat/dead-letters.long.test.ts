@@ -9,7 +9,7 @@ import { autoClose, useRedis } from '../support/fixture.ts';
 import { releasedCheckout, CHECKED_RELEASES, whyNotReleased } from '../support/released.ts';
 import { until } from '../support/until.ts';
 
-const missing = await whyNotReleased(CHECKED_RELEASES[0]);
+const missing = await whyNotReleased(...CHECKED_RELEASES);
 
 const server = useRedis();
 let url: string;

@@ -19,7 +19,7 @@ import { until } from '../support/until.ts';
 const APP = join(import.meta.dirname, '..', 'fixtures', 'apps', 'upgraded.mjs');
 const PARTS = 5;
 
-const missing = await whyNotReleased(CHECKED_RELEASES[0]);
+const missing = await whyNotReleased(...CHECKED_RELEASES);
 const withHistory = missing === undefined ? describe : describe.skip;
 
 type Version = (typeof CHECKED_RELEASES)[number] | 'current';

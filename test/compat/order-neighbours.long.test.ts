@@ -13,7 +13,7 @@ import { until } from '../support/until.ts';
 /** The first two releases have no `keepOrder`. */
 const WITH_ORDER = releasesSince('a1af68a');
 const APP = join(import.meta.dirname, '..', 'fixtures', 'apps', 'ordered.mjs');
-const missing = await whyNotReleased(WITH_ORDER[0]);
+const missing = await whyNotReleased(...WITH_ORDER);
 
 (missing === undefined ? describe : describe.skip).each(WITH_ORDER)(
   `ordered tasks beside a worker of %s${missing === undefined ? '' : ` (skipped: ${missing})`}`,

@@ -17,7 +17,7 @@ const APP = join(import.meta.dirname, '..', 'fixtures', 'apps', 'limits.mjs');
 /** The first release has no unique tasks. */
 const WITH_UNIQUE = releasesSince('04f51eb');
 const keys = new BrokerKeys();
-const missing = await whyNotReleased(WITH_UNIQUE[0]);
+const missing = await whyNotReleased(...WITH_UNIQUE);
 
 (missing === undefined ? describe : describe.skip).each(WITH_UNIQUE)('unique tasks beside a worker of %s', (commit) => {
   const server = useRedis();

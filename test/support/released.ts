@@ -30,14 +30,16 @@ export const CHECKED_RELEASES = RELEASES.slice(isReleaseRun ? 0 : -2);
 export const releasesSince = (first: (typeof RELEASES)[number]) =>
   CHECKED_RELEASES.filter((commit) => RELEASES.indexOf(commit) >= RELEASES.indexOf(first));
 
-/** Returns why a commit is unavailable (as in a shallow clone or a tarball), or undefined if it is available. */
-export async function whyNotReleased(commit: string): Promise<string | undefined> {
-  try {
-    await run('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root });
-    return undefined;
-  } catch {
-    return `the history here does not reach back to ${commit}`;
+/** Returns why a commit is unavailable (as in a shallow clone or a tarball), or undefined if all are available. */
+export async function whyNotReleased(...commits: string[]): Promise<string | undefined> {
+  for (const commit of commits) {
+    try {
+      await run('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root });
+    } catch {
+      return `the history here does not reach back to ${commit}`;
+    }
   }
+  return undefined;
 }
 
 /**

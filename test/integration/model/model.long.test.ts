@@ -10,6 +10,7 @@
  */
 import { beforeAll, expect, test } from '@jest/globals';
 import { startServer } from '../../support/redis.ts';
+import { isReleaseRun } from '../../support/release-run.ts';
 import { play, type Failure } from './play.ts';
 import { shrink } from './shrink.ts';
 import { scenarioOf, type Scenario } from './steps.ts';

@@ -66,8 +66,10 @@ describe('a child that needs what its parent keeps', () => {
 
   test('is refused only if it has the same key, the only permit and no timeout', async () => {
     app.task('save', { limits: ORDERED }, (id: number) => id);
-    app.task('publish', { ...JOB, limits: ORDERED }, (task, id: number, other: number, timeout: number = Infinity) =>
-      call(task, 'save', other, timeout),
+    app.task(
+      'publish',
+      { ...JOB, limits: ORDERED, params: ['id', 'other', 'timeout?'] },
+      (task, _id: number, other: number, timeout: number = Infinity) => call(task, 'save', other, timeout),
     );
     await testWorker(app).start();
     const publish = async (...args: number[]) => resultOf(await manager.createJob('publish', { args }));
@@ -108,7 +110,9 @@ describe('a child that needs what its parent keeps', () => {
     await untilRecording(app);
     app.task('save', { limits: ORDERED }, (id: number) => id);
     app.task('render', JOB, (task, id: number) => call(task, 'save', id));
-    app.task('publish', { ...JOB, limits: ORDERED }, (task, id: number, other: number) => call(task, 'render', other));
+    app.task('publish', { ...JOB, limits: ORDERED, params: ['id', 'other'] }, (task, _id: number, other: number) =>
+      call(task, 'render', other),
+    );
     app.task('review', { ...JOB, limits: ORDERED }, (task, id: number) => task.waitFor(`approval ${id}`));
     app.task('sync', { ...JOB, unique: { onDuplicate: 'after' } }, (task, id: number) => call(task, 'sync', id, 600));
     await testWorker(app, { concurrency: 8 }).start();
