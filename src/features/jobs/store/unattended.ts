@@ -27,7 +27,7 @@ const MAX_TURN_SECONDS = 20;
 const PAGE_SIZE = 100;
 const MAX_PAGES = 10;
 /** The next check of a message that still waits. It also keeps the message from the sweep for the visibility timeout. */
-const POSTPONED_SECONDS = 3600;
+const POSTPONED_SECONDS = 3 * 3600;
 
 /** Runs until the signal is aborted, and never rejects. */
 export function serveUnattended(ports: Ports, signal: AbortSignal): Promise<void> {
@@ -42,7 +42,7 @@ export function serveUnattended(ports: Ports, signal: AbortSignal): Promise<void
   const requeue = async (queue: string, fields: readonly string[]): Promise<void> => {
     // Only celeriac workers discover Python workers, so a queue without any has no recent sign of them.
     const mayHavePython =
-      Object.hasOwn(config.celeriacPythonQueues ?? {}, queue) ||
+      Object.hasOwn(config.celeriacPythonQueues, queue) ||
       (await broker.command('ZSCORE', keys.pythonQueues, queue)) !== null;
     if (!mayHavePython) return places.requeueParked(queue, fields);
     if (!reported.has(queue))

@@ -88,7 +88,8 @@ export class Upkeep {
     });
     if (existing === 0) return false;
     await this.#lost.identifyBroker();
-    const marker = keys.upkeep('turn', this.brokerId);
+    // A process with longer lifetimes must not hold up one that has to renew more often.
+    const marker = keys.upkeep('turn', `${this.brokerId}:${this.#turnMs}`);
     if ((await redis.command('SET', marker, '1', 'PX', Math.floor(this.#turnMs * 0.85), 'NX')) === null) return false;
     const dueMs = Date.now() - this.#checkMs;
     await this.#adopt('unfinished', UNFINISHED, Math.min(this.#lifetimeMs / 4, MAX_ADOPTION_SECONDS * 1000), signal);

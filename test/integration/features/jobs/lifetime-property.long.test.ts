@@ -71,7 +71,7 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
   app.task('task', { acksLate: true }, childEffect);
   app.task('job', JOB, (task, name: string, label: string) => task.step('work', () => childEffect(name, label)));
   const call = (task: TaskContext, kind: string, name: string, label: string): Promise<unknown> =>
-    task.call(label, task.app.signature(kind, { args: [name, label] }));
+    task.call(label, (task.app as Celeriac).signature(kind, { args: [name, label] }));
   const sibling = app.task('sibling', () => 'sibling');
   const last = app.task(
     'last',
@@ -131,7 +131,7 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
   }));
   const groups = PLAYS.map(({ hold, seconds }) => {
     const queue = `${hold}-${seconds}`;
-    const released = deferred<void>();
+    const released = deferred<null>();
     let blockers = 0;
     const options = { ...JOB, queue, ...(hold === 'limit' && { limits: { concurrency: FORMS.length } }) };
     const job = app.task(queue, options, (task, name: string, program: Program | null) => {
@@ -140,7 +140,15 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
       return released.promise;
     });
     const jobs = programs.map((program) => ({ id: `${queue}-${program.form}`, program }));
-    return { hold, seconds, queue, job, jobs, release: released.resolve, isBlocked: () => blockers === FORMS.length };
+    return {
+      hold,
+      seconds,
+      queue,
+      job,
+      jobs,
+      release: () => released.resolve(null),
+      isBlocked: () => blockers === FORMS.length,
+    };
   });
   await manager.start();
   await work(['celery', ...groups.flatMap(({ hold, queue }) => (hold === 'stopped-workers' ? [] : queue))]);

@@ -4,6 +4,7 @@ import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, chord, group, JobManager } from '../../../../src/index.ts';
 import { brokerSettings } from '../../../../src/broker/base/settings.ts';
+import { Places } from '../../../../src/broker/places/places.ts';
 import { jobKeysAt } from '../../../../src/features/jobs/store/keys.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
@@ -151,7 +152,8 @@ describe('an unfinished job', () => {
     const worker = await shop.work();
     const id = await manager.createJob('parent');
     await shop.is(id, 'failed');
-    const [lateId, orderId] = (await manager.getJob(id)).steps?.map(({ taskId }) => taskId) as [string, string];
+    const { steps = [] } = await manager.getJob(id);
+    const [lateId, orderId] = steps.map(({ taskId }) => taskId) as [string, string];
     await worker.stop();
     await shop.work('celery', 'late');
     await app.asyncResult(lateId).get();
@@ -281,12 +283,8 @@ describe('a job whose message is gone', () => {
     await shop.is(parent, 'failed');
     const id = await shop.waitingOrder();
     await worker.stop();
-    await app.broker.command(
-      'RPUSH',
-      'celery',
-      JSON.stringify(JSON.parse(((await app.broker.command('HVALS', 'unacked')) as string[])[0] as string)[0]),
-    );
-    await shop.loseMessages();
+    const fields = (await app.broker.command('HKEYS', 'unacked')) as string[];
+    await new Places(app.broker, brokerSettings(app.config, 'write')).requeueParked('celery', fields);
     expect(await app.control.purge({ queues: ['celery'] })).toBe(1);
     expect(await manager.getJob(id)).toMatchObject({
       status: 'failed',
