@@ -103,6 +103,8 @@ export class CoreWorker {
       ...workerRuntime({ ...ports, fence: new RunFence(() => this.#started) }),
       stopping: this.#stopController.signal,
       countResultWait: (run: unknown, change: number) => waits.count(run as Request, change),
+      hasRoom: async (run: unknown) =>
+        this.#started.dispatcher.spareSlots > 0 && queueRoom?.get((run as Request).delivery.queue) !== 0,
     };
     const pool = createPool({ ...options, name: options.pool, config, logger, runtime, running: () => state.active });
     this.#setup = { app, options, state, broker, credit: Credit.of(config), runtime, pool, queueRoom, compose };

@@ -53,6 +53,8 @@ export interface TaskRuntime<App = unknown> {
   sendEvent(type: string, fields: Readonly<Record<string, unknown>>): Promise<void>;
   /** Reports that a run has begun (1) or ended (-1) a wait for a result. It is missing for runs without a worker. */
   countResultWait?(run: unknown, change: 1 | -1): void;
+  /** Resolves to true if another task of the run's queue could start beside it. It is missing for runs without a worker. */
+  hasRoom?(run: unknown): Promise<boolean>;
   /** Names what the task keeps while it waits, if its call (a `TaskCall`) certainly cannot start without that. */
   heldByCaller?(context: TaskContext, call: object): Promise<string | undefined>;
   /** Implements `replace` and `addToChord`. If it is missing, both methods throw. */

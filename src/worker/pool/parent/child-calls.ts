@@ -81,6 +81,10 @@ export class ChildCalls {
         if (request !== undefined) runtime.countResultWait?.(request, call.change);
         return null;
       }
+      case 'room': {
+        const request = this.#options.requestOf(call.run);
+        return request !== undefined && runtime.hasRoom?.(request);
+      }
       case 'value':
         if (!KEY_VALUE_METHODS.includes(call.method)) throw new IllegalStateError(`there is no ${call.method}`);
         return callKeyValue(await runtime.values(this.#options.requestOf(call.run)), call.method, call.args);

@@ -3,7 +3,7 @@
  * suspended: its handler is cut off (tasks/context/cut.ts), and it ends with a snooze that lists the waits.
  */
 import { etaOf, MAX_LISTED_WAITS, type WaitingStep, type Waits } from '../../../../protocol/waits.ts';
-import type { TaskContext } from '../../../../tasks/context/context.ts';
+import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import { canCut, cut, cutReason, never } from '../../../../tasks/context/cut.ts';
 import { isInHook } from '../../../../tasks/context/write-guard.ts';
 import { Retry } from '../../../../tasks/outcome/predicates.ts';
@@ -23,7 +23,7 @@ export interface Wait {
   readonly isRetry?: true;
   /** The end of the sleep, or the timeout, in Unix milliseconds. */
   readonly untilMs: number | null;
-  /** The run is not suspended before this time, because a new call may answer at once. */
+  /** While the worker has room, the run is not suspended before this time, because a new call may answer at once. */
   readonly holdUntilMs?: number;
   /** The run starts again by this time, because the worker cannot tell when the wait has ended. */
   readonly pollAtMs?: number;
@@ -161,12 +161,23 @@ export class OpenWaits {
     this.#timer ??= setTimeout(() => this.#check(), this.#idleMs);
   }
 
-  #check(): void {
+  /** @param hasRoom - undefined until the worker has been asked, which is done only if the answer matters */
+  #check(hasRoom?: boolean): void {
+    if (!this.#maySuspend) return;
     let restMs = this.#changedAt + this.#idleMs - performance.now();
-    for (const { wait } of this.#open) restMs = Math.max(restMs, (wait.holdUntilMs ?? 0) - Date.now());
     if (restMs <= 0 && this.root.mayBeWorking) restMs = this.#changedAt + this.#graceMs - performance.now();
+    const isIdle = restMs <= 0 && this.root.isWaiting;
+    if (isIdle && hasRoom !== false) {
+      for (const { wait } of this.#open) restMs = Math.max(restMs, (wait.holdUntilMs ?? 0) - Date.now());
+      if (restMs > 0 && hasRoom === undefined) return void this.#hasRoom().then((answer) => this.#check(answer));
+    }
     this.#timer = restMs > 0 ? setTimeout(() => this.#check(), Math.min(restMs, this.#idleMs)) : undefined;
-    if (restMs <= 0 && this.#maySuspend && this.root.isWaiting) this.#suspend();
+    if (isIdle && restMs <= 0) this.#suspend();
+  }
+
+  async #hasRoom(): Promise<boolean> {
+    const { runtime, run } = partsOf(this.#ports.task);
+    return run === undefined || ((await runtime.hasRoom?.(run).catch(() => false)) ?? true);
   }
 
   #suspend(): void {
