@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { inHashSlotOf } from '../../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisPort } from '../../redis/base/port.ts';
 import { Outbox } from '../../redis/connection/outbox.ts';
+import { merged } from '../../util/values/objects.ts';
 import type { FieldOptions, KeyValue } from '../key-value.ts';
 import { ANY_CALL, type ProgressAction, type ProgressAddress, type StoredProgress } from '../progress.ts';
 import { NO_RETRIES } from '../retry-policy.ts';
@@ -59,7 +60,9 @@ export class RedisKeyValue implements KeyValue {
         const applying = PROGRESS.run(this.#outbox, [key, hash, keptWith, ...flags].map(fullKey), address, action);
         // A handler need not await its checkpoint, and may keep the tick from ending.
         if (action.kind === 'write' && !action.keepsCheckpoint) this.#outbox.flush();
-        return unless ? applying.then((stored) => ({ ...stored, isPrevented: stored.isFlagged === true })) : applying;
+        return unless
+          ? applying.then((stored) => merged(stored, { isPrevented: stored.isFlagged === true }))
+          : applying;
       },
     );
   }

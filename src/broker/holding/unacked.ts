@@ -115,10 +115,11 @@ export class Unacked implements Holder {
    * `queue` can then take it.
    */
   async park(field: string, queue: string, etaSeconds: number, suspension?: Suspension): Promise<boolean> {
-    const parking = { field, queue, etaSeconds };
     this.#parking += 1;
     try {
-      return await (suspension ? this.#suspensions.add({ ...parking, ...suspension }) : this.#parkings.add(parking));
+      return await (suspension
+        ? this.#suspensions.add({ field, queue, etaSeconds, ...suspension })
+        : this.#parkings.add({ field, queue, etaSeconds }));
     } finally {
       this.#parking -= 1;
       this.#options.onParked();

@@ -47,11 +47,15 @@ export class MessageWriter {
   /** Returns an Error for each message that has failed, and the number of receivers for each PUBLISH. */
   write(messages: readonly MessageWrite[]): Promise<unknown[]> {
     let bytes = messages[0]?.text.length ?? 0;
-    return sendInParts(messages, this.#writePart, ({ command, text }, previous) => {
-      const fits = command === previous.command && bytes + text.length <= MAX_CALL_BYTES;
-      bytes = (fits ? bytes : 0) + text.length;
-      return fits;
-    });
+    const send = (): Promise<unknown[]> =>
+      sendInParts(messages, this.#writePart, ({ command, text }, previous) => {
+        const fits = command === previous.command && bytes + text.length <= MAX_CALL_BYTES;
+        bytes = (fits ? bytes : 0) + text.length;
+        return fits;
+      });
+    // Each message with a mark of its own takes a call, but they can share a write to the socket.
+    const hasOwnMarks = messages.length > 1 && messages.some(({ mark }) => mark !== undefined);
+    return hasOwnMarks && this.#redis.together !== undefined ? this.#redis.together(send) : send();
   }
 
   readonly #writePart = (part: readonly MessageWrite[], mark: SendMark | undefined): Promise<unknown[]> => {

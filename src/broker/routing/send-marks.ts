@@ -8,6 +8,7 @@
 import { randomUUID } from 'node:crypto';
 import { IllegalStateError, RedisReplyError } from '../../errors.ts';
 import type { RedisArgument, RedisPort, Script } from '../../redis/base/port.ts';
+import { endOfTick } from '../../util/async/turns.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 
 export interface SendMark {
@@ -75,6 +76,8 @@ export class SendMarks {
   readonly #keys: BrokerKeys;
   readonly #seconds: number;
   readonly #pool = new MarkPool();
+  /** The callers' own marks that are deleted together at the end of this tick. */
+  readonly #forgotten: string[] = [];
   /** True once a send has succeeded only without its mark. Each new connection tries again. */
   #isForbidden = false;
   #wasDisconnected = false;
@@ -117,9 +120,8 @@ export class SendMarks {
    * for the reply. After a disconnect they are left to expire, because a delayed call may still reach Redis.
    */
   discard(): void {
-    if (this.#wasDisconnected || this.#isForbidden || !this.#redis.isReady) return;
-    const keys = this.#pool.drain().map((name) => this.#keys.sendMark(name));
-    while (keys.length > 0) this.#redis.command('DEL', ...keys.splice(0, MAX_DELETED)).catch(() => undefined);
+    this.#delete(this.#forgotten.splice(0));
+    if (!this.#wasDisconnected && !this.#isForbidden) this.#delete(this.#pool.drain());
   }
 
   /** Returns true if it is certain that a send with a caller's own mark was applied. Never rejects. */
@@ -130,7 +132,12 @@ export class SendMarks {
   /** Deletes a caller's own mark, once no process can repeat its send. If that fails, the mark expires. */
   forget({ name }: SendMark): void {
     if (this.#isForbidden || !this.#redis.isReady) return;
-    this.#redis.command('DEL', this.#keys.sendMark(name)).catch(() => undefined);
+    if (this.#forgotten.push(name) === 1) void endOfTick().then(() => this.#delete(this.#forgotten.splice(0)));
+  }
+
+  #delete(names: readonly string[]): void {
+    const keys = this.#redis.isReady ? names.map((name) => this.#keys.sendMark(name)) : [];
+    while (keys.length > 0) this.#redis.command('DEL', ...keys.splice(0, MAX_DELETED)).catch(() => undefined);
   }
 
   #sendUnmarked<Reply>({ run, fallback, mark }: MarkedSend<Reply>): Promise<Reply> {

@@ -6,6 +6,7 @@ import {
   type ProgressValues,
   type StoredProgress,
 } from '../../../backend/progress.ts';
+import { merged } from '../../../util/values/objects.ts';
 import { STEP_COUNT } from './journal-fields.ts';
 import { ttlAfter, type JobKeys } from './keys.ts';
 
@@ -22,6 +23,10 @@ type Write = Extract<ProgressAction, { kind: 'write' }>;
 
 type Conditions = Pick<ProgressAddress, 'flags' | 'unlessSet' | 'version'>;
 
+interface Location extends Required<Pick<ProgressAddress, 'key' | 'hash' | 'keptWith' | 'call'>> {
+  readonly values: ProgressValues;
+}
+
 export interface WriteOptions
   extends Partial<Pick<Write, 'keepsCheckpoint' | 'fields' | 'drop'>>, Omit<Conditions, 'flags'> {
   /** The effect of a pause request on the write. By default, the write does not check for one. */
@@ -31,6 +36,9 @@ export interface WriteOptions
 export class Progress {
   readonly #ports: ProgressPorts;
   #isUsed = false;
+  #location: Location | undefined;
+  /** The number of accesses that wait for the location. */
+  #locating = 0;
 
   constructor(ports: ProgressPorts) {
     this.#ports = ports;
@@ -49,6 +57,11 @@ export class Progress {
     return this.#apply({ kind: 'read', withFields: true }, { flags: this.#pauseFlags });
   }
 
+  /** Reads the named fields, and checks for a pause request. */
+  pick(names: readonly string[]): Promise<StoredProgress> {
+    return this.#apply({ kind: 'pick', names }, { flags: this.#pauseFlags });
+  }
+
   /** Returns those of the named fields that exist. */
   async readSome(names: readonly string[]): Promise<StoredProgress['fields']> {
     return (await this.#apply({ kind: 'pick', names })).fields;
@@ -61,7 +74,11 @@ export class Progress {
     const seconds = this.#ports.keys.settings.checkpointSeconds;
     const action = { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds } as const;
     const flags = onPause === undefined ? [] : this.#pauseFlags;
-    return this.#apply(onPause === 'prevent' ? { ...action, unless: flags } : action, { flags, unlessSet, version });
+    return this.#apply(onPause === 'prevent' ? merged(action, { unless: flags }) : action, {
+      flags,
+      unlessSet,
+      version,
+    });
   }
 
   /** Keeps the progress for its usual lifetime after the given time, in Unix milliseconds. */
@@ -91,11 +108,29 @@ export class Progress {
     return [keys.pause(id), keys.legacyMeta(id)];
   }
 
-  async #apply(action: ProgressAction, conditions: Conditions = {}): Promise<StoredProgress> {
-    const { id, keys, values, call, isRun = false } = this.#ports;
-    const takesFront = isRun && !this.#isUsed && action.kind !== 'clear';
+  /** Each `await` is costly in a run, so only the first accesses wait for the store and the call. None overtakes those. */
+  #apply(action: ProgressAction, { flags, unlessSet, version }: Conditions = {}): Promise<StoredProgress> {
+    const takesFront = this.#ports.isRun === true && !this.#isUsed && action.kind !== 'clear';
     this.#isUsed = true;
-    const address = { key: keys.checkpoint(id), hash: keys.results(id), call: await call(), takesFront, ...conditions };
-    return applyToProgress(await values(), { ...address, keptWith: keys.record(id) }, action);
+    const apply = ({ values, key, hash, keptWith, call }: Location): Promise<StoredProgress> =>
+      applyToProgress(values, { key, hash, keptWith, call, takesFront, flags, unlessSet, version }, action);
+    return this.#location !== undefined && this.#locating === 0 ? apply(this.#location) : this.#locate(apply);
+  }
+
+  async #locate(apply: (location: Location) => Promise<StoredProgress>): Promise<StoredProgress> {
+    const { id, keys, values, call } = this.#ports;
+    this.#locating += 1;
+    try {
+      this.#location = {
+        key: keys.checkpoint(id),
+        hash: keys.results(id),
+        keptWith: keys.record(id),
+        call: await call(),
+        values: await values(),
+      };
+    } finally {
+      this.#locating -= 1;
+    }
+    return apply(this.#location);
   }
 }

@@ -35,11 +35,12 @@ export async function statesWhileWaiting(
 
 /** Returns true if an awaited value has come, the handler has gone on, or the job is asked to pause. */
 export async function isSignalled(ports: Ports, task: SuspendedTask, { values, idleMs }: Waits): Promise<boolean> {
-  const [{ [IDLE_FIELD]: idle, ...sent }, pauseFlag] = await Promise.all([
-    progressOf(ports, task).readSome([IDLE_FIELD, ...values.map((name) => VALUE_PREFIX + name)]),
-    task.mayBePaused && ports.backend.values.get(jobKeys(ports.config).pause(task.id)),
-  ]);
-  return Object.keys(sent).length > 0 || Number(idle) > idleMs || pauseFlag === '1';
+  const names = [IDLE_FIELD, ...values.map((name) => VALUE_PREFIX + name)];
+  const { fields, isFlagged } = await progressOf(ports, task).pick(names);
+  const { [IDLE_FIELD]: idle, ...sent } = fields;
+  if (Object.keys(sent).length > 0 || Number(idle) > idleMs) return true;
+  if (!task.mayBePaused || isFlagged !== true) return false;
+  return (await ports.backend.values.get(jobKeys(ports.config).pause(task.id))) === '1';
 }
 
 export function progressOf({ backend, config }: Ports, { id, headers }: SuspendedTask): Progress {

@@ -7,6 +7,7 @@ import { SuspendedMessages } from '../../../broker/places/suspended.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 import type { Parts } from '../../../worker/parts.ts';
+import { endOfTurn } from '../../../util/async/turns.ts';
 import { fieldsWithEndedCalls } from '../store/ended-calls.ts';
 
 type Ports = Pick<Parts, 'backend' | 'broker' | 'channel' | 'logger' | 'signal'>;
@@ -36,6 +37,8 @@ export class CallWatcher {
   readonly #ports: Ports;
   /** By the field of the parked message. */
   readonly #watches = new Map<string, Watch>();
+  /** By queue, the fields that are woken at the end of this turn. */
+  readonly #waking = new Map<string, string[]>();
   #watchedIds = 0;
 
   constructor(ports: Ports) {
@@ -72,7 +75,7 @@ export class CallWatcher {
       open -= 1;
       wakeAtMs = Math.min(wakeAtMs, Date.now() + Math.min(open * DELAY_MS.perCall, DELAY_MS.max));
       clearTimeout(timer);
-      timer = setTimeout(() => void this.wake(queue, [field]), wakeAtMs - Date.now());
+      timer = setTimeout(() => this.wakeSoon(queue, field), wakeAtMs - Date.now());
     });
     const stop = (): void => {
       unwatch();
@@ -90,9 +93,18 @@ export class CallWatcher {
     this.#watchedIds -= watch.size;
   }
 
+  /** The messages that are woken in one turn of the event loop share a call. */
+  wakeSoon(queue: string, field: string): void {
+    this.forget(field);
+    const fields = this.#waking.get(queue) ?? [];
+    this.#waking.set(queue, fields);
+    if (fields.push(field) === 1) void endOfTurn().then(() => this.#wake(queue, fields.splice(0)));
+  }
+
   /** Never rejects. The sweep, or the time at which each message is due, makes up for an error. */
-  async wake(queue: string, fields: readonly string[]): Promise<void> {
+  async #wake(queue: string, fields: readonly string[]): Promise<void> {
     const { channel, logger } = this.#ports;
+    if (fields.length === 0) return;
     for (const field of fields) this.forget(field);
     await this.#messages.wake(queue, fields).catch((error: unknown) => {
       logger.warn(`Suspended tasks of queue "${queue}" could not be woken, and go on later`, { error });
@@ -104,8 +116,9 @@ export class CallWatcher {
   async close(): Promise<void> {
     const watches = [...this.#watches].slice(-MAX_HANDED_OVER);
     for (const field of this.#watches.keys()) this.forget(field);
+    for (const [queue, fields] of this.#waking) await this.#wake(queue, fields.splice(0));
     for (const queue of new Set(watches.map(([, watch]) => watch.queue)))
-      await this.wake(
+      await this.#wake(
         queue,
         watches.flatMap(([field, watch]) => (watch.queue === queue ? field : [])),
       );
@@ -130,7 +143,7 @@ export class CallWatcher {
     const { backend, signal } = this.#ports;
     for await (const fields of fieldsWithEndedCalls(this.#messages, backend, queue)) {
       if (signal.aborted) return;
-      if (fields.length > 0) await this.wake(queue, fields);
+      if (fields.length > 0) await this.#wake(queue, fields);
     }
   }
 }

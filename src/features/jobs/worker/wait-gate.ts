@@ -205,7 +205,7 @@ export class WaitGate {
     )
       return false;
     this.#watcher.watch({ queue, field }, waits.calls, dueMs);
-    const wake = (isDue: boolean): unknown => isDue && this.#watcher.wake(queue, [field]);
+    const wake = (isDue: boolean): unknown => isDue && this.#watcher.wakeSoon(queue, field);
     background.run(
       'checking a suspended task',
       isSignalled(this.#ports, task, waits).then(wake, () => wake(true)),

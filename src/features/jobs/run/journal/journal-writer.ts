@@ -88,21 +88,25 @@ export class JournalWriter {
   }
 
   #begin(unlessPaused: boolean): Chunk {
-    const [tick, changes]: [Promise<void>, Changes] = [endOfTick(), new Map()];
-    const written = this.#ports.guard(async () => {
-      await tick;
-      const askedAt = performance.now();
-      const isFlagged = await this.#send(changes, { onPause: unlessPaused ? 'prevent' : 'report' });
-      this.#pauseSigns.note(isFlagged, askedAt);
-      return !isFlagged;
-    });
+    const tick = endOfTick();
+    const changes: Changes = new Map();
+    const written = this.#ports.guard(() =>
+      this.#send(changes, { onPause: unlessPaused ? 'prevent' : 'report' }, tick),
+    );
     return { changes, unlessPaused, tick, written, characters: 0 };
   }
 
-  /** Returns true if it has found a sign of a pause. */
-  async #send(changes: Changes, condition: Pick<WriteOptions, 'onPause' | 'unlessSet'>): Promise<boolean> {
+  /** Returns false if it has found a sign of a pause. @param tick - until it ends, further changes may be added */
+  async #send(
+    changes: Changes,
+    condition: Pick<WriteOptions, 'onPause' | 'unlessSet'>,
+    tick?: Promise<void>,
+  ): Promise<boolean> {
+    if (tick !== undefined) await tick;
     const { progress, taskName } = this.#ports;
-    const [fields, drop] = [{} as Record<string, string>, [] as string[]];
+    const askedAt = performance.now();
+    const fields: Record<string, string> = {};
+    const drop: string[] = [];
     for (const [field, text] of changes) {
       if (text === undefined) drop.push(field);
       else fields[field] = text;
@@ -114,7 +118,10 @@ export class JournalWriter {
       const version = [RUN_FIELD, this.#runNumber] as const;
       const stored = await progress.write(checkpoint, { keepsCheckpoint: true, fields, drop, version, ...condition });
       const higher = stored.fields[RUN_FIELD];
-      if (higher === undefined) return stored.isFlagged === true;
+      if (higher === undefined) {
+        if (condition.onPause !== undefined) this.#pauseSigns.note(stored.isFlagged === true, askedAt);
+        return stored.isFlagged !== true;
+      }
       // The other run may only have had a faster clock. If this one has lost its message, the worker's fence stops it now.
       this.#runNumber = Math.max(this.#runNumber, Number(higher) + 1);
     }

@@ -3,6 +3,7 @@
  * carries that version, so progress without one is from before the task had the option.
  */
 import type { StoredProgress } from '../../../../backend/progress.ts';
+import { merged } from '../../../../util/values/objects.ts';
 import { Progress, type ProgressPorts, type WriteOptions } from '../../store/call-progress.ts';
 import { isEmptyCheckpoint } from '../../store/checkpoint-format.ts';
 import { STEP_COUNT, VERSION_FIELD } from '../../store/journal-fields.ts';
@@ -34,7 +35,10 @@ export class VersionedProgress extends Progress {
   override write(checkpoint: string, options: WriteOptions = {}): Promise<StoredProgress> {
     if (this.#option === undefined) return super.write(checkpoint, options);
     return this.storedVersion().then((version = this.#option) =>
-      super.write(checkpoint, { ...options, fields: { ...options.fields, [VERSION_FIELD]: String(version) } }),
+      super.write(
+        checkpoint,
+        merged(options, { fields: merged(options.fields ?? {}, { [VERSION_FIELD]: String(version) }) }),
+      ),
     );
   }
 }

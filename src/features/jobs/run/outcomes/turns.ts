@@ -51,7 +51,7 @@ export class Turns {
   /** Resolves after the code that follows each earlier outcome has run. */
   take(turn: Turn): Promise<void> {
     return new Promise((resolve) => {
-      this.#waiting.push({ ...turn, resolve });
+      this.#waiting.push({ resolve, ...turn });
       this.#isSorted = false;
       this.#schedule();
     });

@@ -3,6 +3,7 @@ import { TaskRevokedError } from '../../../../errors.ts';
 import { warnOnce } from '../../../../protocol/values/emptied.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { isIgnore, isReject, isSuspension } from '../../../../tasks/outcome/predicates.ts';
+import { merged } from '../../../../util/values/objects.ts';
 import type { Place, StepRecord } from '../../store/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { FunctionResults } from '../outcomes/function-results.ts';
@@ -67,7 +68,7 @@ export class StepAttempt {
     let result: string | undefined;
     try {
       result = await this.#block.run(() => this.#work());
-      const writes = this.#finish({ ...this.#ended('completed'), ...this.#place(false) }, result);
+      const writes = this.#finish(merged(this.#ended('completed'), this.#place(false)), result);
       if (this.#block.failedSteps.length > 0) writes.push(this.#forgetInside());
       await (writes.length === 1 ? writes[0] : Promise.all(writes));
     } catch (error) {

@@ -3,6 +3,7 @@ import { IllegalStateError, TimeoutError } from '../../../../errors.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { isRetry } from '../../../../tasks/outcome/predicates.ts';
 import { endOfTurn } from '../../../../util/async/turns.ts';
+import { merged } from '../../../../util/values/objects.ts';
 import type { Journal } from '../journal/journal.ts';
 import { FunctionResults } from '../outcomes/function-results.ts';
 import { ReplayOrder } from '../outcomes/replay-order.ts';
@@ -35,14 +36,13 @@ export class StepRunner {
 
   constructor(ports: StepRunnerPorts, waits: OpenWaits) {
     const { task, journal } = ports;
-    this.#parts = {
-      ...ports,
+    this.#parts = merged(ports, {
       waits,
       children: new ChildCalls(task, journal, waits),
       failures: new StepFailures(task, journal),
       results: new FunctionResults(task, journal),
       replays: new ReplayOrder(task, journal),
-    };
+    });
   }
 
   /** Returns the step's encoded result. */

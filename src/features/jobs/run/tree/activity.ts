@@ -116,9 +116,13 @@ export class Activity {
   track<Result>(running: Promise<Result>): Promise<Result> {
     this.#isAwaited = false;
     const tracked = new Observed<Result>((resolve, reject) => {
-      const close = (): void => this.close();
-      running.then(close, close);
-      running.then(resolve, reject);
+      const closing =
+        <Value>(settle: (value: Value) => void) =>
+        (value: Value): void => {
+          this.close();
+          settle(value);
+        };
+      running.then(closing(resolve), closing(reject));
     });
     tracked.onAwaited = () => {
       this.#isAwaited = true;

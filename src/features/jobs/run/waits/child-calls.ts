@@ -17,6 +17,7 @@ import { valueOf } from '../../../../results/value.ts';
 import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import { headerConfigOf } from '../../../../tasks/context/passed-headers.ts';
 import { Chunker } from '../../../../util/async/chunker.ts';
+import { merged } from '../../../../util/values/objects.ts';
 import { hashOf } from '../../store/call.ts';
 import type { ChildCall, Place } from '../../store/journal-fields.ts';
 import type { Activity } from '../tree/activity.ts';
@@ -26,7 +27,7 @@ import type { OpenWaits, Wait } from './open-waits.ts';
 import { attemptOf, isOfAttempt, type Replay } from '../outcomes/step-failures.ts';
 import { isWholeCopy } from '../outcomes/stored-error.ts';
 
-/** How long after its send a child may take before the parent gives up its slot. */
+/** How long after its send a child may take before the parent gives up a slot that no other task needs. */
 const MAX_HOLD_MS = 1000;
 /** A child that another app sends may store its result elsewhere, so it is polled, after a quarter of the time waited so far. */
 const POLL_MS = { min: 500, max: 30_000 };
@@ -137,11 +138,13 @@ export class ChildCalls {
     if (isNew && untilMs === null && signature !== undefined) await this.#sender.checkCanStart(name, signature);
     let call = calls[index] ?? this.#newCall(signature as AnySignature);
     const save = async (change: Partial<ChildCall>): Promise<void> => {
-      calls[index] = call = { ...call, ...change };
+      calls[index] = call = merged(call, change);
       const record = this.#journal.stepOf(name);
       await Promise.all([
         this.#journal.saveNote('calls', name, [...calls]),
-        record === undefined || record.taskId === call.id || this.#journal.saveStep({ ...record, taskId: call.id }),
+        record === undefined ||
+          record.taskId === call.id ||
+          this.#journal.saveStep(merged(record, { taskId: call.id })),
       ]);
     };
     if (isNew) await save({});
@@ -151,7 +154,7 @@ export class ChildCalls {
       const former = this.#journal.notes('former').get(name);
       const options = { former: former?.hash === call.hash ? former : undefined, isSent: mayBeSent };
       outcome = await this.#sender.send(signature, call.id, options, (sent) =>
-        save({ ...sent, isSent: true, dueMs: dueTimeOf(signature) }),
+        save({ isSent: true, dueMs: dueTimeOf(signature), ...sent }),
       );
     }
     outcome ??= await this.#outcomeOf(step, call, untilMs, activity, isNew);
@@ -207,7 +210,7 @@ export class ChildCalls {
         meta = ready;
         onEnd();
       });
-    await this.#waits.wait(activity, { ...wait, ...limits, holdUntilMs, watch });
+    await this.#waits.wait(activity, { holdUntilMs, watch, ...wait, ...limits });
     if (meta === undefined || !READY_STATES.has(meta.status)) meta = await this.#read(step, call.id);
     return READY_STATES.has(meta.status) ? meta : undefined;
   }
