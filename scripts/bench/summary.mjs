@@ -21,6 +21,7 @@ const NO_SLOWER = {
   'three workers': '-three',
   'delay(), 100 at once': ':concurrent',
   jobs: ':job',
+  [`jobs with ${STEPS} steps`]: ':steps',
 };
 /** A difference of up to this fraction counts as noise. */
 const NOISE = 0.05;
@@ -91,6 +92,11 @@ export function judge(traffic, turns, flat, kinds, idle) {
       goal: `jobs with ${STEPS} steps, throughput: at least 0.3x BullMQ's`,
       value: ratio(turns, 'tasksPerSecond', 'celeriac:steps', 'bullmq:steps'),
       isMet: (value) => value >= 0.3,
+    },
+    {
+      goal: "jobs with 3 children, throughput: at least 0.25x BullMQ's",
+      value: ratio(turns, 'tasksPerSecond', 'celeriac:children', 'bullmq:children'),
+      isMet: (value) => value >= 0.25,
     },
     {
       goal: "delay(), 100 at once: at least 0.85x BullMQ's add",

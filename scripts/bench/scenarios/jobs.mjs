@@ -16,6 +16,15 @@ export const jobKinds = [
   },
 ];
 
+/** Each step waits for a timer of 1 ms, as it would for I/O. --latency omits this kind. */
+const withWaitingSteps = {
+  id: 'waiting-steps',
+  label: `job with ${STEPS} steps that wait`,
+  share: 0.2,
+  kind: { task: 'bench.add_in_waiting_steps', steps: STEPS },
+  isJob: true,
+};
+
 /** Each child is a job too, and the parent's result is the mean of theirs. --latency omits this kind. */
 const withChildren = {
   id: 'children',
@@ -41,7 +50,7 @@ export function entriesOf(kinds, contenders) {
   );
 }
 
-export const jobEntriesOf = (contenders) => entriesOf([...jobKinds, withChildren], contenders);
+export const jobEntriesOf = (contenders) => entriesOf([...jobKinds, withWaitingSteps, withChildren], contenders);
 
 /** Drains a backlog of the entry's kind to warm up, and one of `count` tasks for the measurement. */
 export function drainEntry({ contender, kind }, environment, { warmUp, count }) {

@@ -1,4 +1,5 @@
 /** The benchmark's tasks as a BullMQ worker. Arguments: host, port, queue, concurrency. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, WaitingChildrenError, Worker } from 'bullmq';
 import { callTask } from './realistic-tasks.mjs';
 
@@ -9,6 +10,11 @@ let childQueue;
 
 async function addInSteps(job) {
   for (let step = 0; step < 5; step += 1) await job.updateData({ ...job.data, step });
+  return job.data.x + job.data.y;
+}
+
+async function addInWaitingSteps(job) {
+  for (let step = 0; step < 5; step += 1) await job.updateData({ ...job.data, step: await sleep(1, step) });
   return job.data.x + job.data.y;
 }
 
@@ -30,6 +36,7 @@ async function handler(job, token) {
   const { name, data } = job;
   if (name === 'add') return data.x + data.y;
   if (name === 'add_in_children') return addInChildren(job, token);
+  if (name === 'add_in_waiting_steps') return addInWaitingSteps(job);
   return name === 'add_in_steps' ? addInSteps(job) : callTask(name, data.args, data.kwargs);
 }
 

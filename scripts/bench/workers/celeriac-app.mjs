@@ -51,11 +51,14 @@ app.task('bench.add_in_steps', { bind: true, job: true }, async (task, x, y) => 
   return x + y;
 });
 
+app.task('bench.add_in_waiting_steps', { bind: true, job: true }, async (task, x, y) => {
+  for (let step = 0; step < 5; step += 1) await task.step(`step ${step}`, () => sleep(1, step));
+  return x + y;
+});
+
 app.task('bench.add_in_children', { bind: true, job: true }, async (task, x, y) => {
-  // The previous release has no `call`, and takes a signature in `step`.
-  const call = (task.call ?? task.step).bind(task);
   const [a, b, c] = await Promise.all(
-    [0, 1, 2].map((child) => call(`child ${child}`, app.signature('bench.add_job', { args: [x, child * y] }))),
+    [0, 1, 2].map((child) => task.call(`child ${child}`, app.signature('bench.add_job', { args: [x, child * y] }))),
   );
   return (a + b + c) / 3;
 });

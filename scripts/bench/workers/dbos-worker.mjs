@@ -1,5 +1,6 @@
 /** The benchmark's jobs as DBOS workflows. Arguments: path of the package, database URL, queue, concurrency. */
 import { createRequire } from 'node:module';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 const [dbosPackage, systemDatabaseUrl, queue, concurrency] = process.argv.slice(2);
 const { DBOS } = createRequire(import.meta.url)(dbosPackage);
@@ -12,6 +13,14 @@ DBOS.registerWorkflow(
     return x + y;
   },
   { name: 'bench.add_in_steps' },
+);
+
+DBOS.registerWorkflow(
+  async (x, y) => {
+    for (let step = 0; step < 5; step += 1) await DBOS.runStep(() => sleep(1, step), { name: `step ${step}` });
+    return x + y;
+  },
+  { name: 'bench.add_in_waiting_steps' },
 );
 
 /** The children bypass the queue. A waiting parent keeps its slot, so queued children would never get one. */

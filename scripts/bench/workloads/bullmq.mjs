@@ -31,12 +31,12 @@ export class BullmqWorkload {
     await this.#queue.clean(0, 0, 'completed');
   }
 
-  async stage(count, { steps, children = 0, concurrency, perSecond } = {}) {
+  async stage(count, { task, steps, children = 0, concurrency, perSecond } = {}) {
     this.#children = children;
     await this.#queue.pause();
     if (concurrency !== undefined) await this.#queue.setGlobalConcurrency(concurrency);
     if (perSecond !== undefined) await this.#queue.setGlobalRateLimit(perSecond, 1000);
-    const name = (steps && 'add_in_steps') || (children && 'add_in_children');
+    const name = (steps || children) && task.replace('bench.', '');
     const jobAt = (index) => ({ ...this.#traffic.job(index), ...(name && { name }) });
     for (let at = 0; at < count; at += CHUNK) {
       const length = Math.min(CHUNK, count - at);
