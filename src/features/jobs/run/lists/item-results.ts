@@ -2,9 +2,12 @@
  * Collects the return values of a job's items. They are saved atomically with the checkpoint, so a pause or crash loses
  * none. Each save writes only the new results, so its cost does not grow as the job runs.
  */
-import { BackendError } from '../../../../errors.ts';
-import { dumps, loads } from '../../../../protocol/serializers/json.ts';
+import { BackendError, EncodeError } from '../../../../errors.ts';
+import { loads } from '../../../../protocol/serializers/json.ts';
 import { setOwn } from '../../../../protocol/values/own-property.ts';
+import { withoutAutoretry } from '../../../../tasks/retry.ts';
+import { errorMessage } from '../../../../util/values/error-message.ts';
+import { encodeData } from '../../store/result-data.ts';
 
 /** Default limit for the total size of the item results, which are eventually read as a single task result. */
 const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
@@ -37,9 +40,15 @@ export class ItemResults {
     return this.#bytes > this.#maxBytes;
   }
 
-  /** @throws EncodeError if the value cannot be serialized. */
-  add(key: string, value: unknown): void {
-    const text = dumps(value ?? null);
+  /** @throws EncodeError if the value cannot be serialized. The item has done its work, so no automatic retry follows. */
+  add(key: string, value: unknown, onReduced: () => void): void {
+    let text: string;
+    try {
+      text = encodeData(value ?? null, onReduced);
+    } catch (cause) {
+      const message = `the result of an item cannot be stored: ${errorMessage(cause)}`;
+      throw withoutAutoretry(new EncodeError(message, { cause }));
+    }
     setOwn(this.#unsaved, key, text);
     this.#bytes += Buffer.byteLength(text);
   }

@@ -7,8 +7,8 @@
  * A checkpoint only lists finished items, so a crash repeats at most the items since the last save (`every`).
  */
 import { IllegalStateError } from '../../../../errors.ts';
-import { warnIfEmptied } from '../../../../protocol/values/emptied.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
+import { warnOfLosses } from '../../store/result-data.ts';
 import { DoneItems, markBatch } from './done-items.ts';
 import { ItemResults, resultsInOrder, type CollectOptions } from './item-results.ts';
 import { ItemLoop, type LoopPorts } from './item-loop.ts';
@@ -119,7 +119,9 @@ export async function processItems<Item, State>(
         () => each(item, index, state?.value as State),
         (result) => {
           if (results !== null)
-            warnIfEmptied(ports.task, 'the result of an item', () => results.add(done.keyAt(index), result));
+            warnOfLosses(ports.task, 'the result of an item', (onReduced) =>
+              results.add(done.keyAt(index), result, onReduced),
+            );
           state?.takeSnapshot();
         },
       );

@@ -4,10 +4,10 @@
  */
 import { EncodeError } from '../../../../errors.ts';
 import { isLaterAttempt } from '../../../../protocol/origin.ts';
-import { warnIfEmptied, warnOnce } from '../../../../protocol/values/emptied.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { withoutAutoretry } from '../../../../tasks/retry.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
+import { warnOfLosses } from '../../store/result-data.ts';
 import type { Journal } from '../journal/journal.ts';
 import { isOfAttempt } from './step-failures.ts';
 import { encodeResult } from './step-result.ts';
@@ -37,15 +37,8 @@ export class FunctionResults {
   /** @throws EncodeError */
   encode(name: string, value: unknown): string {
     const task = this.#task;
-    const what = `the result of step "${name}"`;
-    const warn = (): void =>
-      warnOnce(
-        task,
-        `${what} is stored without its functions and its driver's internals. Return only the data that you need, such as result.rows`,
-        'reduced result',
-      );
     try {
-      return warnIfEmptied(task, what, () => encodeResult(name, value, warn));
+      return warnOfLosses(task, `the result of step "${name}"`, (onReduced) => encodeResult(name, value, onReduced));
     } catch (error) {
       const message = `${errorMessage(error)}. Its function has done its work, so only a resume or a new call runs it again`;
       (this.#unstored ??= new Set()).add(name);

@@ -1,8 +1,8 @@
 /** The stored form of a step's result. */
 import { EncodeError } from '../../../../errors.ts';
-import { dumps, loads } from '../../../../protocol/serializers/json.ts';
+import { loads } from '../../../../protocol/serializers/json.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
-import { dataOf, SIGN_OF_INTERNALS } from './result-data.ts';
+import { encodeData } from '../../store/result-data.ts';
 
 const MAX_RESULT_MIB = 8;
 
@@ -27,18 +27,4 @@ export function encodeResult(name: string, value: unknown, onReduced?: () => voi
 
 export function decodeResult(text: string): unknown {
   return text === '' ? undefined : loads(text);
-}
-
-/** Most results are plain data, so the value is searched only after a first attempt. */
-function encodeData(value: unknown, onReduced?: () => void): string {
-  try {
-    const text = dumps(value);
-    if (!text.includes(SIGN_OF_INTERNALS)) return text;
-  } catch {
-    // The second attempt throws, unless the cause was a function.
-  }
-  const data = dataOf(value);
-  const text = dumps(data);
-  if (data !== value) onReduced?.();
-  return text;
 }

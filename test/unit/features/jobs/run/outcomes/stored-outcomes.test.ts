@@ -180,6 +180,24 @@ describe('the result of a step', () => {
   });
 });
 
+describe('the collected result of an item', () => {
+  test('is stored without its functions, with one warning', async () => {
+    const run = newJob();
+    const { results } = await run((task) =>
+      task.processWithCheckpoints([1, 2], (rowCount) => ({ rowCount, parse: fail }), { collect: true }),
+    );
+    expect(results).toEqual([{ rowCount: 1 }, { rowCount: 2 }]);
+    expect(run.warnings()).toEqual([expect.stringContaining('an item is stored without its functions')]);
+  });
+
+  test('causes no automatic retry if it cannot be stored', async () => {
+    const run = newJob({ job: true, autoretryFor: [Error] });
+    const running = run((task) => task.processWithCheckpoints([1], () => new Set(), { collect: true }));
+    await expect(running).rejects.toThrow(EncodeError);
+    await expect(running).rejects.toThrow('the result of an item cannot be stored');
+  });
+});
+
 describe('work that finishes beside an open resource', () => {
   const transaction = defineResource({ name: 'the transaction', open: () => 1, commit: () => undefined });
 

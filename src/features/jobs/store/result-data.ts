@@ -1,10 +1,44 @@
-/** Takes the data out of a step's result that also has functions, or the internals of a database driver. */
+/** Takes the data out of the result of a step or item that also has functions, or the internals of a database driver. */
 import { types } from 'node:util';
-import { encodeTyped } from '../../../../protocol/serializers/json-types.ts';
-import { assertEncodable } from '../../../../protocol/values/encodable.ts';
+import { dumps } from '../../../protocol/serializers/json.ts';
+import { encodeTyped } from '../../../protocol/serializers/json-types.ts';
+import { assertEncodable } from '../../../protocol/values/encodable.ts';
+import { warnIfEmptied, warnOnce, type ValueOwner } from '../../../protocol/values/emptied.ts';
 
 /** Occurs in the JSON of a column of mysql2. Each column refers to the whole network packet, of up to 64 KiB. */
-export const SIGN_OF_INTERNALS = '"_buf": {';
+const SIGN_OF_INTERNALS = '"_buf": {';
+
+/**
+ * Returns the result of `encode`, and warns once of data that it has left out.
+ * @param what - such as `the result of an item`
+ */
+export function warnOfLosses<Encoded>(
+  task: ValueOwner,
+  what: string,
+  encode: (onReduced: () => void) => Encoded,
+): Encoded {
+  const onReduced = (): void =>
+    warnOnce(
+      task,
+      `${what} is stored without its functions and its driver's internals. Return only the data that you need, such as result.rows`,
+      'reduced result',
+    );
+  return warnIfEmptied(task, what, () => encode(onReduced));
+}
+
+/** Most results are plain data, so the value is searched only after a first attempt. */
+export function encodeData(value: unknown, onReduced?: () => void): string {
+  try {
+    const text = dumps(value);
+    if (!text.includes(SIGN_OF_INTERNALS)) return text;
+  } catch {
+    // The second attempt throws, unless the cause was a function.
+  }
+  const data = dataOf(value);
+  const text = dumps(data);
+  if (data !== value) onReduced?.();
+  return text;
+}
 
 /**
  * Returns a copy without functions and internals, or the value itself if it has none. Other values that cannot be encoded
@@ -12,12 +46,14 @@ export const SIGN_OF_INTERNALS = '"_buf": {';
  *
  * @throws TypeError for a stream or an unawaited query, which would pass for data without their functions
  */
-export function dataOf(value: unknown, seen = new Map<object, unknown>()): unknown {
+function dataOf(value: unknown, seen = new Map<object, unknown>()): unknown {
   if (typeof value !== 'object' || value === null || !isContainer(value)) return value;
   if (seen.has(value)) return seen.get(value);
   seen.set(value, value);
   if (hasMethod(value, 'pipe') || hasMethod(value, Symbol.asyncIterator))
-    throw new TypeError('a stream is not serializable; read it inside the step');
+    throw new TypeError(
+      'a stream is not serializable; read it inside the step. Of an HTTP response, return only its status or data',
+    );
   if (hasMethod(value, 'then')) throw new TypeError('a promise or query is not serializable (is an await missing?)');
   const entries: [unknown, unknown][] =
     Array.isArray(value) || types.isMap(value) ? [...value.entries()] : Object.entries(value);
