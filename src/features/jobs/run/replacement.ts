@@ -38,7 +38,10 @@ export function isCallOf(taskName: string, signature: unknown): boolean {
 export function unreceivedValues(fields: Fields): string[] {
   return Object.keys(fields)
     .flatMap((field) => (field.startsWith(VALUE_PREFIX) ? field.slice(VALUE_PREFIX.length) : []))
-    .filter((name) => !(RESULT_PREFIX + name in fields) && !(NOTE_PREFIXES.received + name in fields));
+    .filter((name) => {
+      const note = fields[NOTE_PREFIXES.received + name];
+      return note === undefined ? !(RESULT_PREFIX + name in fields) : loads(note) === false;
+    });
 }
 
 /**

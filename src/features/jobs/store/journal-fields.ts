@@ -61,8 +61,8 @@ export interface StepNotes {
   readonly place: Place & { readonly parent?: string | undefined };
   /** Set if the function has returned a result that cannot be stored. It outlasts a retry. */
   readonly unstored: { readonly parentId: string; readonly message: string };
-  /** Set for a wait whose result was deleted with its item, although its value stays. */
-  readonly received: true;
+  /** True for a wait whose result was deleted with its item, although its value stays. False if its result is its default. */
+  readonly received: boolean;
   /** Has the name OF_RUN. */
   readonly reports: Reports;
   /** Has the name OF_RUN. The task with which a call is replacing itself (run/replacement.ts). */

@@ -225,6 +225,23 @@ describe('a job that replaces itself', () => {
       /^celeriac:(?:value|result):/u.test(field),
     );
 
+  test.each<[string, (task: Parameters<Handler>[0], work: () => Promise<unknown>) => Promise<unknown>]>([
+    ['the handler', (_, work) => work()],
+    ['an item', (task, work) => task.processWithCheckpoints([1], work)],
+  ])('passes on a value that came after a wait in %s had returned its default', async (_, around) => {
+    const id = await manager.createJob('job');
+    await deploy(async (task, from) => {
+      if (from > 0) return task.waitFor('stop', { timeout: 0, default: 'lost' });
+      await around(task, () => task.waitFor('stop', { timeout: 0, default: null }));
+      await task.waitFor('go');
+      return task.replace(signature('job', 1));
+    });
+    await waitsIn(id, 'go');
+    await manager.sendToJob(id, 'stop', null);
+    await manager.sendToJob(id, 'go', true);
+    expect(await resultOf(id)).toBeNull();
+  });
+
   test('passes on the values that no step has received, and nothing else', async () => {
     const seen: unknown[] = [];
     const id = await manager.createJob('job');

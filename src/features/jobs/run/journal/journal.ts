@@ -213,7 +213,7 @@ export class Journal {
     const changes: Change[] = [...(this.#loops.get(path)?.keys() ?? [])].map((field) => [field, undefined]);
     for (const name of this.#items.get(path) ?? []) {
       const record = this.stepOf(name);
-      const isReceived = record?.kind === 'value' && record.state === 'completed';
+      const isReceived = this.#notes.received?.get(name) ?? (record?.kind === 'value' && record.state === 'completed');
       this.#results.delete(name);
       this.#overlapping.delete(name);
       changes.push([RESULT_PREFIX + name, undefined]);

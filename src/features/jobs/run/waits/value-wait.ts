@@ -37,8 +37,11 @@ export async function receiveValue(
     const text = await journal.readValue(name);
     // No worker may have been free at the deadline. A late value is left for the next wait of this name.
     if (text !== undefined && !(isOver && (await journal.hasComeAfter(name, untilMs ?? 0)))) return text;
-    if (isOver && fallback !== undefined) return fallback;
-    if (isOver) throw valueTimeout(name);
+    if (isOver) break;
     await waits.wait(activity, { name, kind: 'value', untilMs, watch });
   }
+  if (fallback === undefined) throw valueTimeout(name);
+  // This is written with the step's result, which reports an outage.
+  journal.saveNote('received', name, false).catch(() => undefined);
+  return fallback;
 }
