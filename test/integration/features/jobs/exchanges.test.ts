@@ -110,6 +110,19 @@ test.each([
   expect(await redis.command('EXISTS', keys.checkpoint(ID), keys.results(ID))).toBe(0);
 });
 
+test('steps that run side by side share their calls, although their results pass in turn', async () => {
+  await start((task) =>
+    Promise.all(
+      Array.from({ length: 10 }, async (_, branch) => {
+        for (const name of ['a', 'b', 'c']) await task.step(`${name}${branch}`, () => 1);
+      }),
+    ),
+  );
+  await send();
+  await reaches('completed');
+  expect(sent).toEqual(['job-register', 'job-start', ...progressCalls(3), 'job-set-fields', 'job-end']);
+});
+
 test.each([
   ['at once', 1, () => undefined],
   ['after other work', 2, () => nextTurn()],

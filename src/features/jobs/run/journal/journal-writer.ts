@@ -1,8 +1,7 @@
 /**
- * Writes the changes that a run makes to its journal within one tick in one call, and so atomically. Redis refuses a write
+ * Writes the changes that a run makes to its journal within one batch (batch.ts) in one call, and so atomically. Redis refuses a write
  * once a later run has written, because a write that was stuck in the network would replace results that are in use.
  */
-import { endOfTick } from '../../../../util/async/turns.ts';
 import { writeCheckpoint } from '../../store/checkpoint-format.ts';
 import type { Progress, WriteOptions } from '../../store/call-progress.ts';
 import { RUN_FIELD, STEP_PREFIX } from '../../store/journal-fields.ts';
@@ -45,6 +44,8 @@ export class JournalWriter {
   readonly #pauseSigns: PauseSigns;
   #chunk: Chunk | undefined;
   #announced: Changes | undefined;
+  /** True if a chunk follows the latest announcement, and would overwrite what is added to that. */
+  #hasBegunChunk = false;
   #emptyCheckpoint: string | undefined;
   #runNumber = Date.now();
 
@@ -56,7 +57,7 @@ export class JournalWriter {
   /** Resolves to true if the changes were written, and no sign of a pause was found. */
   write(changes: readonly Change[], unlessPaused = false): Promise<boolean | undefined> {
     let chunk = this.#chunk;
-    if (chunk?.tick !== endOfTick() || chunk.unlessPaused !== unlessPaused || isFull(chunk))
+    if (chunk?.tick !== this.#pauseSigns.batch.end || chunk.unlessPaused !== unlessPaused || isFull(chunk))
       chunk = this.#chunk = this.#begin(unlessPaused);
     for (const [field, text] of changes) {
       this.#announced?.delete(field);
@@ -67,17 +68,19 @@ export class JournalWriter {
   }
 
   /**
-   * Sends the first record of a step, for which nothing waits. It is dropped if the step ends in this tick, and Redis ignores
+   * Sends the first record of a step, for which nothing waits. It is dropped if the step ends in this batch, and Redis ignores
    * it if it arrives after that end. The end repeats all of it, so a failure loses nothing.
    */
   announce(changes: readonly Change[]): void {
-    if (this.#announced === undefined || this.#chunk !== undefined || this.#announced.size > MAX_FIELDS) {
+    const isOverfull = (this.#announced?.size ?? 0) > MAX_FIELDS;
+    // A write takes its fields only out of the latest announcement, so it must follow the others.
+    if (isOverfull) this.#chunk = undefined;
+    if (this.#announced === undefined || this.#hasBegunChunk || isOverfull) {
       const announced = (this.#announced = new Map());
-      void endOfTick().then(() => this.#sendAnnounced(announced));
+      void this.#pauseSigns.batch.end.then(() => this.#sendAnnounced(announced));
     }
     for (const [field, text] of changes) this.#announced.set(field, text);
-    // Writes and announcements keep their order.
-    this.#chunk = undefined;
+    this.#hasBegunChunk = false;
   }
 
   #sendAnnounced(changes: Changes): void {
@@ -88,7 +91,8 @@ export class JournalWriter {
   }
 
   #begin(unlessPaused: boolean): Chunk {
-    const tick = endOfTick();
+    this.#hasBegunChunk = true;
+    const tick = this.#pauseSigns.batch.end;
     const changes: Changes = new Map();
     const written = this.#ports.guard(() =>
       this.#send(changes, { onPause: unlessPaused ? 'prevent' : 'report' }, tick),

@@ -85,6 +85,11 @@ export class Journal {
     await this.#write([]);
   }
 
+  /** Holds the changes of this tick for one more, so that steps whose outcomes pass in turn still share their next write. */
+  extendBatch(): void {
+    this.#pauseSigns.batch.extend();
+  }
+
   /** Returns a value that has been sent by now, or undefined. */
   async readValue(name: string): Promise<string | undefined> {
     const field = VALUE_PREFIX + name;

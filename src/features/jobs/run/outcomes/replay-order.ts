@@ -20,12 +20,14 @@ export class ReplayOrder {
 
   constructor(task: ValueOwner, journal: Journal) {
     this.#journal = journal;
-    this.#turns = new Turns(({ name }) =>
-      warnOnce(
-        task,
-        `step "${name}" goes on after ${MAX_HOLD_SECONDS} seconds, although a step that ended before it was not replayed, so a race may get another winner. That is harmless if a deploy has removed that step. Otherwise put slow code into a step`,
-        'overdue turn',
-      ),
+    this.#turns = new Turns(
+      () => journal.extendBatch(),
+      ({ name }) =>
+        warnOnce(
+          task,
+          `step "${name}" goes on after ${MAX_HOLD_SECONDS} seconds, although a step that ended before it was not replayed, so a race may get another winner. That is harmless if a deploy has removed that step. Otherwise put slow code into a step`,
+          'overdue turn',
+        ),
     );
   }
 

@@ -18,11 +18,13 @@ export class Turns {
   readonly #expected = new Map<string | undefined, number[]>();
   readonly #waiting: (Turn & { readonly resolve: () => void })[] = [];
   readonly #onOverdue: (turn: Turn) => void;
+  readonly #onPass: () => void;
   #isSorted = true;
   #isScheduled = false;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(onOverdue: (turn: Turn) => void) {
+  constructor(onPass: () => void, onOverdue: (turn: Turn) => void) {
+    this.#onPass = onPass;
     this.#onOverdue = onOverdue;
   }
 
@@ -81,6 +83,7 @@ export class Turns {
     const first = this.#waiting.at(-1);
     if (turn !== undefined) {
       this.dismiss(turn);
+      this.#onPass();
       turn.resolve();
     } else if (first !== undefined) this.#timer = setTimeout(() => this.#giveUp(first), MAX_HOLD_SECONDS * 1000);
   }

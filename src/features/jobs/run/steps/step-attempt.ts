@@ -68,7 +68,7 @@ export class StepAttempt {
     let result: string | undefined;
     try {
       result = await this.#block.run(() => this.#work());
-      const writes = this.#finish(merged(this.#ended('completed'), this.#place(false)), result);
+      const writes = this.#finish(merged(this.#ended('completed'), this.#place()), result);
       if (this.#block.failedSteps.length > 0) writes.push(this.#forgetInside());
       await (writes.length === 1 ? writes[0] : Promise.all(writes));
     } catch (error) {
@@ -88,7 +88,7 @@ export class StepAttempt {
     const { name, work, activity } = this.#step;
     const untilMs = this.#start.wait?.untilMs ?? null;
     if (work.kind === 'call')
-      return encodeResult(name, await children.run(work, untilMs, activity, () => this.#place(true)));
+      return encodeResult(name, await children.run(work, untilMs, activity, () => this.#place()));
     if (work.kind === 'value') return receiveValue(journal, waits, { ...work, name, untilMs }, activity);
     if (work.kind === 'sleep') {
       if (!task.isCapturing && Date.now() < (untilMs ?? 0))
@@ -118,9 +118,9 @@ export class StepAttempt {
       journal.saveNote('retry', name, { retries: retries + 1, atMs, after: this.#start.step.after }),
       this.#forgetInside(failures.reopened(error, this.#block.failedSteps)),
     ]);
-    (task.job.isJob ? task.log : task.logger).warn(
-      `step "${name}" has failed, and gets retry ${retries + 1} in ${seconds}s: ${reason}`,
-    );
+    const line = `step "${name}" has failed, and gets retry ${retries + 1} in ${seconds}s: ${reason}`;
+    // As a line of the code around the step, it would pass for a repeat after a retry of the job.
+    this.#block.enter(this.#step.activity, () => (task.job.isJob ? task.log : task.logger).warn(line));
     return true;
   }
 
@@ -143,7 +143,7 @@ export class StepAttempt {
   #saveFailure(last: StepRecord, error: unknown): Promise<unknown>[] {
     const { failures } = this.#parts;
     const { name, work, parent } = this.#step;
-    const place = this.#place(true);
+    const place = this.#place();
     const reopened = failures.reopened(error, this.#block.failedSteps);
     parent.noteFailedStep(name);
     const writes = [...this.#finish({ ...last, ...place }), this.#forgetInside(reopened)];
@@ -181,16 +181,14 @@ export class StepAttempt {
   }
 
   /** Gives the step's outcome its place among those of all steps, once. */
-  #place(hasFailed: boolean): Place {
+  #place(): Place {
     if (this.#outcome !== undefined) return this.#outcome.place;
     const { journal, replays } = this.#parts;
-    const { name, work, activity } = this.#step;
+    const { name, activity } = this.#step;
     const { step, wait } = this.#start;
     const order = wait?.order ?? journal.nextOrder();
     const { hasRivals } = activity;
-    // The results of functions all take the same way, and must stay in one tick so that the next starts share a write.
-    const takesTurn = hasRivals && (hasFailed || work.kind !== 'step');
-    const deliver = replays.noteEnd({ name, order, after: step.after, item: this.#item }, takesTurn);
+    const deliver = replays.noteEnd({ name, order, after: step.after, item: this.#item }, hasRivals);
     const otherWaits = journal.notes('wait').size - Number(wait !== undefined);
     const wasAlone = !hasRivals && otherWaits === 0 && step.after === order - 1;
     this.#outcome = { place: { order, after: wasAlone ? undefined : step.after }, deliver };

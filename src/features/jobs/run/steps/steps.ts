@@ -3,6 +3,7 @@
  * block (tree/block.ts). A later run skips finished steps and items, so one counter for the whole run would hand a list the
  * progress of another.
  */
+import { warnOnce } from '../../../../protocol/values/emptied.ts';
 import { cutReason, untilCut } from '../../../../tasks/context/cut.ts';
 import { isInHook, isLate } from '../../../../tasks/context/write-guard.ts';
 import { describeReason, isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
@@ -56,6 +57,12 @@ export class Steps {
       {
         signal: task.signal,
         onEarlyReturn: (step) => this.#warnOfReturn(step),
+        onRepeat: ({ kind, path }) =>
+          warnOnce(
+            task,
+            `${kind === 'step' ? `step ${path}` : 'an item'} has returned while a call or step in it still waits, as after a race. Its code runs again when that has ended. Put its work into an inner step, or give the call a timeout instead of racing it`,
+            'repeated block',
+          ),
         stopIfCutOff: () => waits.stopIfCutOff(),
         isCutOff: () => cutReason(task) !== undefined && !isInHook(task),
       },

@@ -13,6 +13,8 @@ export interface BlockPorts {
   readonly signal: AbortSignal;
   /** Called when a block has returned before one of its steps. */
   readonly onEarlyReturn: (step: Activity) => void;
+  /** Called when a step or item has returned, but the run is suspended before the steps in it have ended. */
+  readonly onRepeat: (block: Block) => void;
   /** Returns a promise that never settles if the run was cut off, and otherwise undefined. */
   readonly stopIfCutOff: () => Promise<never> | undefined;
   readonly isCutOff: () => boolean;
@@ -118,10 +120,12 @@ export class Block {
 
   /** Call this when the block's code has returned. If the run is suspended meanwhile, it never settles. */
   async awaitSteps(): Promise<void> {
-    const { onEarlyReturn, isCutOff } = this.#ports;
+    const { onEarlyReturn, onRepeat, isCutOff } = this.#ports;
     await this.activity.awaitStepsAfterReturn(onEarlyReturn);
     // A suspension abandons the open calls. They have not ended, and neither has this block.
-    if (isCutOff()) await never();
+    if (!isCutOff()) return;
+    if (this.kind !== 'handler') onRepeat(this);
+    await never();
   }
 
   /** Runs the code of a step or item. Rejects unless that code has run to its end. */

@@ -293,6 +293,24 @@ describe('a race', () => {
     expect(await run()).toBe(first);
   });
 
+  test('between two functions that end in one tick has the same winner in the replay', async () => {
+    const { run } = jobOf((task) => {
+      let wrapped: Promise<unknown> = task.step('a', () => 'a');
+      for (let n = 0; n < 10; n += 1) wrapped = wrapped.then((value) => value);
+      return Promise.race([wrapped, task.step('b', () => 'b')]);
+    });
+    expect([await run(), await run()]).toEqual(['a', 'a']);
+  });
+
+  test('warns if its step has returned, and will run again because the loser still waits', async () => {
+    const { run, warnings } = jobOf((task) =>
+      task.step('quote', () => Promise.race([task.step('slow', () => task.sleep('nap', 60)), release(task)])),
+    );
+    expect(await run()).toBe('waits');
+    await setImmediate();
+    expect(warnings()).toContainEqual(expect.stringContaining('step "quote" has returned while a call or step in it'));
+  });
+
   test('goes on with a warning if a deploy has removed a step that had ended earlier', async () => {
     const { run, send, warnings } = jobOf((task) => Promise.all([task.waitFor('go'), task.step('old', () => 1)]));
     await run();
@@ -461,4 +479,13 @@ describe('a step with retries', () => {
     const { run, attempts } = mailer(0, options as StepOptions);
     expect([String(await run()), attempts]).toEqual([expect.stringContaining(message), []]);
   });
+});
+
+test("the log has a step's retry again after a retry of its job", async () => {
+  const { run, pass, warnings } = jobOf((task) => task.step('mail', fail, { maxRetries: 1, defaultRetryDelay: 60 }));
+  await run();
+  pass(60);
+  await run();
+  await run();
+  expect(warnings().filter((line) => line.includes('gets retry 1'))).toHaveLength(2);
 });
