@@ -30,7 +30,11 @@ let manager: JobManager;
 
 const go: Handler = (task) => task.waitFor('go');
 const echo = (text: string) => client.signature('echo', { args: [text] });
-const waitsOf = async (id: string) => (await manager.getJob(id)).waiting?.steps.map(({ name }) => name).join();
+const waitsOf = async (id: string) =>
+  (await manager.getJob(id)).waiting?.steps
+    .map(({ name }) => name)
+    .toSorted()
+    .join();
 const waitsIn = (id: string, names: string) =>
   until(`the wait for ${names}`, async () => (await waitsOf(id)) === names);
 const resultOf = (id: string): Promise<unknown> => client.asyncResult(id).get({ timeout: 60 });
@@ -104,7 +108,7 @@ const ROWS: readonly Row[] = [
     edit: 'add an earlier wait, or rename a past one',
     before: steps((task) => task.sleep('past', 0)),
     after: becomes(steps((task) => Promise.all([task.sleep('renamed', 3600), task.waitFor('added')]))),
-    check: (id) => until('both waits', async () => /^(renamed,added|added,renamed)$/u.test((await waitsOf(id)) ?? '')),
+    check: (id) => waitsIn(id, 'added,renamed'),
   },
   {
     edit: 'rename or remove an open `waitFor`',
@@ -122,7 +126,7 @@ const ROWS: readonly Row[] = [
     edit: 'change the duration or timeout of an open wait',
     before: (task) => Promise.all([go(task), task.sleep('a', 3600), task.waitFor('b', { timeout: 3600 })]),
     after: becomes((task) => Promise.all([go(task), task.sleep('a', 0), task.waitFor('b', { timeout: 0.001 })])),
-    check: (id) => until('both old waits', async () => /^(a,b|b,a)$/u.test((await waitsOf(id)) ?? '')),
+    check: (id) => waitsIn(id, 'a,b'),
   },
   {
     edit: 'change the task or arguments of a call',
