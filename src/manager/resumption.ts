@@ -14,7 +14,7 @@ import { withoutOrigin } from '../features/jobs/store/resume-links.ts';
 import { CHECKPOINT_KEYWORDS, METADATA_HEADER, ORIGINAL_KEYWORD, RESUMES_HEADER } from '../protocol/job-message.ts';
 import { storeLastProgress } from '../features/jobs/store/last-progress.ts';
 import type { JobMeta } from '../features/jobs/store/meta.ts';
-import type { MessageRecord } from '../features/jobs/store/record.ts';
+import { FIELD, type MessageRecord } from '../features/jobs/store/record.ts';
 import { FINAL_STATUSES, PAUSED } from '../features/jobs/store/status.ts';
 import { parseTimestamp, nowIso, type JobStore, type StoredJob } from '../features/jobs/store/store.ts';
 import {
@@ -92,6 +92,8 @@ export class Resumption {
       if (job.status === 'failed' && checkpoint === undefined && (await readSteps(store, id)) === null)
         throw conflict(job, 'resumed: it has saved no checkpoint. Restart it');
       if (!isResumable(job) && job.status !== 'failed') throw conflict(job, 'resumed');
+      if (await hasLostSteps(store, stored))
+        throw conflict(job, 'resumed: its steps were evicted or deleted. Restart it, which repeats them');
       let message = await (job.status === 'failed' ? store.messageToResume(id) : store.message(id));
       const mayWait = job.status === 'paused' && job.state !== PAUSED && job.state !== 'REVOKED';
       if (mayWait && (message === null || !app.registry.has(message.task))) {
@@ -287,6 +289,8 @@ export class Resumption {
     // same id, because it was already stored on the old job.
     if (!isResume) await Promise.all([store.forgetProgress(id), store.cancelCalls(oldCalls)]);
     else if (job.progress !== null) await storeLastProgress(store, id, job.progress);
+    // The new job can then fail visibly if its message is lost before its first start (features/jobs/store/lost-jobs.ts).
+    if (isResume && stored.record?.broker != null) await store.setRecord(id, { broker: stored.record.broker });
     await sender.send(id, meta, async (mark) => {
       if (old.hasEnded) await resetRest(next.chain, { app, backend });
       await sendAgain(app, id, withSendMark(next, mark), etaMs === null ? null : new Date(etaMs));
@@ -295,6 +299,12 @@ export class Resumption {
     await markResumed(store, old, message.task, id);
     return id;
   }
+}
+
+async function hasLostSteps(store: JobStore, { id, record }: StoredJob): Promise<boolean> {
+  if (record?.shelvedAt == null) return false;
+  const hadSteps = await store.redis.command('HGET', store.keys.record(id), FIELD.hadSteps);
+  return hadSteps === '1' && (await readSteps(store, id)) === null;
 }
 
 function isActive({ status, isPauseRequested }: Job): boolean {

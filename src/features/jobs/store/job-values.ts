@@ -47,7 +47,7 @@ type ValueResult = 'stored' | 'repeated' | 'taken' | 'full' | 'changed';
 const SEND_VALUE = defineScript({
   file: 'features/jobs/store/lua/job-send-value.lua',
   call: (keys: JobKeys, id: string, name: string, text: string) => ({
-    keys: [keys.record(id), keys.meta(id), keys.checkpoint(id), keys.results(id)],
+    keys: [keys.record(id), keys.meta(id), keys.checkpoint(id), keys.results(id), keys.indexPrefix],
     args: [
       VALUE_PREFIX + name,
       text,
@@ -56,6 +56,7 @@ const SEND_VALUE = defineScript({
       NOTE_PREFIXES.wait + name,
       keys.settings.metaSeconds,
       ARRIVAL_PREFIX + name,
+      id,
     ],
   }),
   reply: reply.record({

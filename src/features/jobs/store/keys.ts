@@ -139,10 +139,10 @@ export class JobKeys {
   }
 
   /**
-   * Expiring keys of upkeep.ts: markers of a recent `turn` and search at one broker, the set of jobs that are `unseen` there,
-   * and markers that the unfinished or failed jobs were `adopted`.
+   * Expiring keys of upkeep.ts: markers of a recent `turn` and search at one broker, the sets of jobs that are `unseen` there
+   * or that another app has `passed` to it, and markers that the unfinished or failed jobs were `adopted`.
    */
-  upkeep(name: 'turn' | 'searched' | 'unseen' | 'adopted', of: string): string {
+  upkeep(name: 'turn' | 'searched' | 'unseen' | 'passed' | 'adopted', of: string): string {
     return this.#own(`jobs:upkeep:${name}:${of}`);
   }
 

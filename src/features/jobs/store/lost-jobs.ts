@@ -39,6 +39,8 @@ export class LostJobs {
   readonly #kept: KeptJobs;
   readonly #settings: BrokerSettings;
   readonly #addressId: string;
+  /** Stands for the settings that name the lists of priorities and the keys of results. */
+  readonly #layout: string;
   #storedId: string | undefined;
   #members: Members | undefined;
 
@@ -48,14 +50,20 @@ export class LostJobs {
     this.#kept = kept;
     this.#settings = brokerSettings(config, 'write');
     const address = String(config.brokerWriteUrl ?? config.brokerUrl).replaceAll(/\/\/[^/]*@/gu, '//');
-    this.#addressId = createHash('sha256')
-      .update(`${address} ${this.#settings.keys.unacked}`)
-      .digest('hex')
-      .slice(0, 8);
+    const { keys, prioritySteps } = this.#settings;
+    this.#addressId = digest([address, keys.unacked]);
+    this.#layout = digest([...prioritySteps.map((step) => keys.list('', step)), ports.backend.metas.key('id')]);
   }
 
-  /** Apps with different brokers may share the keys of jobs, so a job names its broker, and no other one fails it. */
+  /**
+   * Apps may share the keys of jobs, so a job names its broker, and no process of another one fails it. A process with another
+   * layout, such as a manager without the app's `priority_steps`, would search in the wrong lists, and so has another id.
+   */
   get brokerId(): string {
+    return `${this.#serverId}-${this.#layout}`;
+  }
+
+  get #serverId(): string {
     return this.#storedId ?? this.#addressId;
   }
 
@@ -67,18 +75,20 @@ export class LostJobs {
     const { broker, store } = this.#ports;
     const { brokerId: key } = this.#settings.keys;
     const stored = (await broker.command('GETEX', key, 'EX', store.keys.settings.metaSeconds)) as string | null;
-    if (stored === null) await broker.command('SET', key, this.brokerId, 'EX', store.keys.settings.metaSeconds, 'NX');
-    this.#storedId = stored ?? this.brokerId;
+    if (stored === null) await broker.command('SET', key, this.#serverId, 'EX', store.keys.settings.metaSeconds, 'NX');
+    this.#storedId = stored ?? this.#serverId;
   }
 
   /** Notes for the next search those of the jobs whose message is not evidently there. */
-  async check(jobs: readonly KeptJob[]): Promise<void> {
+  async check(living: readonly KeptJob[]): Promise<void> {
     const { redis, keys } = this.#ports.store;
+    // This process would see the parked message of a job with another layout, and must not take the job over.
+    const jobs = living.filter((job) => !this.isForeign(job) || !job.record?.broker?.startsWith(`${this.#serverId}-`));
     const alive = await this.#evidentlyAlive(jobs);
     await this.#found(jobs.filter(({ id }) => alive.has(id)));
     // The message of another broker's job may have been migrated to this one, but only if it is missing there.
     const unseen = jobs.filter(
-      (job) => !alive.has(job.id) && (!this.#isForeign(job) || job.record?.missingSinceMs != null),
+      (job) => !alive.has(job.id) && (!this.isForeign(job) || job.record?.missingSinceMs != null),
     );
     if (unseen.length === 0) return;
     const set = keys.upkeep('unseen', this.brokerId);
@@ -143,10 +153,10 @@ export class LostJobs {
   }
 
   #isOwn({ record }: StoredJob): boolean {
-    return record?.broker === this.brokerId || record?.broker === this.#addressId;
+    return record?.broker === this.brokerId || record?.broker === `${this.#addressId}-${this.#layout}`;
   }
 
-  #isForeign(job: StoredJob): boolean {
+  isForeign(job: StoredJob): boolean {
     return job.record?.broker != null && !this.#isOwn(job);
   }
 
@@ -164,7 +174,7 @@ export class LostJobs {
   async #missed(job: KeptJob, intervalMs: number): Promise<void> {
     const { store, backend, broker, config } = this.#ports;
     const { id, meta, record } = job;
-    if (this.#isForeign(job)) return;
+    if (this.isForeign(job)) return;
     // No process has ever seen its message, which may be at another broker. So it is left to its TTL.
     if (!this.#isOwn(job)) return this.#kept.release(job);
     if (record?.missingSinceMs == null) return store.setRecord(id, { missingSince: String(Date.now()) });
@@ -193,6 +203,10 @@ export class LostJobs {
     if (python.length > 0 && missingMs < PYTHON_RUN_SECONDS * 1000) return;
     await failLostJob(this.#ports, id, message, 'is gone, for example because its queue was purged');
   }
+}
+
+function digest(parts: readonly string[]): string {
+  return createHash('sha256').update(parts.join(' ')).digest('hex').slice(0, 8);
 }
 
 /** Returns true for a job that can go on only through a message. A successor may have no record until that arrives. */

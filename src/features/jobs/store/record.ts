@@ -196,6 +196,8 @@ export const FIELD = {
   chords: 'chords',
   /** '1' if the last run has ended without an outcome, by `Ignore` or `task.replace`. */
   isIgnored: 'ignored',
+  /** '1' if the job had steps when it was shelved. Without them, a resume would start it from the top. */
+  hadSteps: 'had_steps',
   /** The latest steps of a completed job (kept-steps.ts). */
   steps: 'steps',
 } as const;

@@ -5,6 +5,7 @@
 import type { RedisArgument } from '../../../redis/base/port.ts';
 import * as reply from '../../../redis/scripting/reply.ts';
 import { defineScript } from '../../../redis/scripting/script.ts';
+import { STEP_COUNT } from './journal-fields.ts';
 import { ttlAfter, type JobKeys } from './keys.ts';
 import { RECORD_FIELDS } from './record.ts';
 import type { JobStatus } from './status.ts';
@@ -114,7 +115,7 @@ export const SHELVE = defineScript({
   file: 'features/jobs/store/lua/job-shelve.lua',
   call: (keys: JobKeys, id: string, job: Readonly<Record<'time' | 'message' | 'checkpoint', string>>) => ({
     keys: [keys.record(id), keys.pause(id), keys.checkpoint(id), keys.meta(id), keys.results(id), keys.indexPrefix],
-    args: [job.time, job.message, job.checkpoint, id],
+    args: [job.time, job.message, job.checkpoint, id, STEP_COUNT],
   }),
   reply: reply.text as reply.Reader<ShelveResult>,
 });

@@ -8,6 +8,7 @@ import { isOutage } from '../../../redis/base/classify-error.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
 import { lastSuccessor } from './current-job.ts';
+import { VALUE_COUNT } from './journal-fields.ts';
 import { KeptJobs, type KeptJob } from './lifetime.ts';
 import { LostJobs, needsMessage, type LostJobsPorts } from './lost-jobs.ts';
 import { Renewals } from './renewals.ts';
@@ -99,10 +100,32 @@ export class Upkeep {
     const quota = Math.max(JOBS_PER_TURN, (3 * (await this.#kept.size()) * this.#turnMs) / this.#lifetimeMs);
     for (let checked = 0; checked < quota && !signal.aborted; checked += PAGE_SIZE) {
       const jobs = await this.#kept.claim(dueMs, PAGE_SIZE);
+      await this.#passOn(jobs);
       await this.#checkAll(jobs);
       if (jobs.length < PAGE_SIZE) break;
     }
+    while (!signal.aborted) {
+      const ids = (await redis.command('SPOP', keys.upkeep('passed', this.brokerId), PAGE_SIZE)) as string[];
+      if (ids.length > 0) await this.#checkAll(await this.#kept.read(ids));
+      if (ids.length < PAGE_SIZE) break;
+    }
     return true;
+  }
+
+  /**
+   * Apps share the set of kept jobs, and the turns of one may always come first. But only a job's own app knows where its
+   * message and the results of its children are, so that app checks it too.
+   */
+  async #passOn(jobs: readonly KeptJob[]): Promise<void> {
+    const { redis, keys } = this.#ports.store;
+    const foreign = jobs.filter((job) => this.#lost.isForeign(job));
+    for (const broker of new Set(foreign.flatMap(({ record }) => record?.broker ?? []))) {
+      const set = keys.upkeep('passed', broker);
+      await redis.transaction([
+        ['SADD', set, ...foreign.filter(({ record }) => record?.broker === broker).map(({ id }) => id)],
+        ['EXPIRE', set, keys.settings.metaSeconds],
+      ]);
+    }
   }
 
   /** Searches for the messages that the turns have not seen, unless a search is under way or was made recently. */
@@ -151,13 +174,21 @@ export class Upkeep {
     return true;
   }
 
-  /** Returns true for a job that has started or is shelved, and for a successor, which has steps before it starts. */
-  async #isUnfinished({ id, record, meta, further }: KeptJob): Promise<boolean> {
+  /**
+   * Returns true for a job that has started or is shelved, and for one that has something to lose before its start: the steps
+   * of a successor, a value or a pause request.
+   */
+  async #isUnfinished(job: KeptJob): Promise<boolean> {
+    const { id, record, meta, further, isFlagged } = job;
+    const { redis, keys } = this.#ports.store;
     // With a meta, it is a job of a Python worker.
     if (record === null) return meta === null && this.#ports.store.hasProgress(id);
     // A Python manager deletes a job by deleting its meta and its state.
     if (record.shelvedAt !== null) return meta !== null || further !== null;
-    return record.startedAt !== null || meta?.resumed_from != null || meta?.original_job_id != null;
+    if (record.startedAt !== null || meta?.resumed_from != null || meta?.original_job_id != null) return true;
+    if (!needsMessage(job)) return false;
+    // With a state, a Python worker may be running it.
+    return (isFlagged && further === null) || (await redis.command('HEXISTS', keys.results(id), VALUE_COUNT)) === 1;
   }
 
   async #checkFormerId(job: KeptJob): Promise<boolean> {

@@ -188,6 +188,40 @@ test.each([true, false])('a suspended task whose steps are gone fails, despite r
   expect(shop.done).toEqual(['charge']);
 });
 
+test.each(['before', 'after'])('a job whose steps are gone %s its pause is not resumed from the top', async (when) => {
+  const shop = await open();
+  const { keys, manager, redis } = shop;
+  await shop.work();
+  const id = await shop.waitingOrder();
+  if (when === 'before') await redis.command('DEL', keys.results(id));
+  await manager.pauseJob(id);
+  await until('the pause', async () => (await manager.getJob(id)).state === 'PAUSED');
+  await redis.command('DEL', keys.results(id));
+  await expect(manager.resumeJob(id)).rejects.toThrow('its steps were evicted or deleted');
+  expect(shop.done).toEqual(['charge']);
+  await shop.approve(await manager.restartJob(id));
+});
+
+test('a job that has not started keeps a value or a pause request for as long as its message waits', async () => {
+  const shop = await open(QUICK);
+  const { keys, manager, ttls } = shop;
+  const [approved, paused, untouched] = await Promise.all([
+    manager.createJob('order'),
+    manager.createJob('order'),
+    manager.createJob('order'),
+  ]);
+  await manager.sendToJob(approved, 'approval', 'yes');
+  await manager.pauseJob(paused);
+  await manager.start();
+  const needed = [keys.record(approved), keys.results(approved), keys.record(paused), keys.pause(paused)];
+  await until('the keys to be kept', async () => (await ttls(...needed)).every((ttl) => ttl === -1));
+  expect(await ttls(keys.record(untouched))).not.toEqual([-1]);
+  await shop.work();
+  await shop.is(approved, 'completed');
+  await manager.cancelJob(paused);
+  await Promise.all([approved, paused].map(shop.released));
+});
+
 describe('the first id', () => {
   test('takes a value, a pause and a cancel through the resumes of a failure and a pause, and then expires', async () => {
     const shop = await open(QUICK);
@@ -268,6 +302,54 @@ describe('a job whose message is gone', () => {
     await other.is(lost, 'failed');
     await shop.checked(ids[0] as string);
     for (const id of ids) expect(await manager.getJob(id)).not.toMatchObject({ status: 'failed' });
+  });
+
+  test('is not mistaken for one in a list that a manager with other priority steps does not know', async () => {
+    const url = server.freshDb();
+    const shop = await open({ brokerTransportOptions: { priority_steps: [0, 5], sep: ':' } }, url);
+    const other = await open(QUICK, url);
+    const worker = await shop.work();
+    const id = await shop.manager.createJob('order', { priority: 5 });
+    await shop.waits(id);
+    await other.manager.start();
+    await shop.checked(id);
+    await worker.stop();
+    const fields = (await shop.app.broker.command('HKEYS', 'unacked')) as string[];
+    await new Places(shop.app.broker, brokerSettings(shop.app.config, 'write')).requeueParked('celery', fields);
+    expect(await shop.app.broker.command('LLEN', 'celery:5')).toBe(1);
+    // This one is lost later than the first could be.
+    const otherWorker = await other.work();
+    const lost = await other.waitingOrder();
+    await otherWorker.stop();
+    await other.loseMessages();
+    await other.is(lost, 'failed');
+    expect(await shop.manager.getJob(id)).toMatchObject({ status: 'running' });
+  });
+
+  test('fails even if another app always checks it first', async () => {
+    const url = server.freshDb();
+    const shop = await open({ resultChordExpires: 8 }, url);
+    const other = await open({ resultChordExpires: 1, brokerUrl: server.freshDb() }, url);
+    await Promise.all([shop.work(), other.manager.start()]);
+    const id = await shop.waitingOrder();
+    await shop.loseMessages();
+    await shop.is(id, 'failed');
+  });
+
+  test('fails if it was resumed and has not started again', async () => {
+    const shop = await open(QUICK);
+    const { app, manager } = shop;
+    shop.broken.add('check');
+    const worker = await shop.work();
+    const id = await manager.createJob('order');
+    await shop.is(id, 'failed');
+    await worker.stop();
+    const next = await manager.resumeJob(id);
+    await app.broker.command('DEL', 'celery');
+    await shop.work();
+    await shop.is(next, 'failed');
+    await shop.approve(id, await manager.resumeJob(id));
+    expect(shop.done).toEqual(['charge']);
   });
 
   test('fails at once when it is purged, and so does the call of a purged child', async () => {

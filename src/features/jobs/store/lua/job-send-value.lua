@@ -1,13 +1,15 @@
 -- Adds a value to a job's journal, unless the job has ended or has a successor.
 --
--- KEYS   1 record, 2 meta, 3 checkpoint, 4 item results
+-- KEYS   1 record, 2 meta, 3 checkpoint, 4 item results, 5 the prefix of the index
 -- ARGV   1 the value's field, 2 the value, 3 the field that counts the values, 4 their maximum number, 5 the field that
---        exists while a step waits for the value, 6 minimum TTL in seconds, 7 the field for the time of its arrival
+--        exists while a step waits for the value, 6 minimum TTL in seconds, 7 the field for the time of its arrival,
+--        8 the job's id
 -- Reply  { a ValueResult (../job-values.ts), the note of the step that waits for the value or nil, that arrival or nil,
 --        the waiting record or nil }
 --- @include "redis/lua/clock.lua"
 --- @include "backend/redis/lua/progress-of-call.lua"
 --- @include "features/jobs/store/lua/is-cancelled.lua"
+--- @include "features/jobs/store/lua/lifetime.lua"
 
 local record, checkpoint, journal = KEYS[1], KEYS[3], KEYS[4]
 local resumed_as, ended, waiting = unpack(redis.call('HMGET', record, 'resumed_as', 'ended', 'waiting'))
@@ -25,5 +27,7 @@ else
   if wait then redis.call('HSET', journal, ARGV[7], string.format('%d%03d', now_seconds, math.floor(now_micros / 1000))) end
   redis.call('HINCRBY', journal, ARGV[3], 1)
   if not is_kept then keep_progress(checkpoint, journal, math.max(ARGV[6], ttl)) end
+  -- The job has not started. The upkeep removes the TTL once it has found the message.
+  if ttl >= 0 then keep_job(KEYS[5], ARGV[8]) end
 end
 return { result, wait, redis.call('HGET', journal, ARGV[7]), waiting }
