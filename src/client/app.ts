@@ -365,6 +365,11 @@ export abstract class CoreApp {
   }): void {
     const { logger, ...rest } = overrides;
     if (logger !== undefined) this.#logger = adaptLogger(logger);
+    const unknown = Object.keys(rest).filter((name) => name !== 'cli' && name !== 'env');
+    if (unknown.length > 0)
+      this.logger.warn(
+        `app.configure() takes only cli, env and logger, and ignores ${unknown.join(', ')}: pass settings to new Celeriac() or app.configFromObject()`,
+      );
     this.#overrides = { ...this.#overrides, ...rest };
     this.#resetConfig();
   }

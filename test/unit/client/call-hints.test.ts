@@ -149,3 +149,13 @@ test('a signature refuses debounce, and says where to pass it', () => {
     new TypeError("a signature or canvas cannot be debounced: pass debounce to the task's own applyAsync()"),
   );
 });
+
+test('settings that are passed to app.configure() get a warning, because they are ignored', () => {
+  const lines: string[] = [];
+  const app = new Celeriac('shop');
+  app.configure({ logger: keepingLogger(lines), cli: {}, env: {} });
+  app.configure({ broker_url: 'redis://broker.invalid' } as never);
+  expect(lines).toEqual([
+    expect.stringMatching(/^WARNING app\.configure\(\) .* ignores broker_url: pass settings to/u),
+  ]);
+});
