@@ -26,6 +26,19 @@ export interface Timeline {
 /** Returns a step's error as its job would have it. A child's error reaches the step wrapped in a TaskError. */
 export const errorOfStep = ({ error }: Step): string | null => error?.replace(/^TaskError: (?=\S+: )/u, '') ?? null;
 
+/** Returns true if a step has this error. The step's copy is masked and cut, so only its other parts are compared. */
+export function hasError(step: Step, { type, message }: NonNullable<Job['error']>): boolean {
+  const parts = errorOfStep(step)?.split(/['"]?\*{2,}['"]?|\.{3}$/u) ?? [];
+  const text = `${type}: ${message}`;
+  if (parts.length < 2) return parts[0] === text;
+  let end = 0;
+  return parts.every((part, i) => {
+    const start = text.indexOf(part, end);
+    end = start + part.length;
+    return i === 0 ? start === 0 : start >= 0;
+  });
+}
+
 export function timelineOf(
   { steps, status, waiting }: Pick<Job, 'steps' | 'status' | 'waiting'>,
   nowMs: number,

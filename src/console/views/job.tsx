@@ -10,7 +10,7 @@ import { Scope } from '../parts/scope.tsx';
 import { SendValue } from '../parts/send-value.tsx';
 import { isEmpty } from '../parts/task-link.tsx';
 import { link, type Route } from '../route.ts';
-import { errorOfStep } from '../step-rows.ts';
+import { hasError } from '../step-rows.ts';
 
 const LIVE_MS = 1000;
 const ARGUMENTS_EVERY_MS = 60_000;
@@ -106,7 +106,7 @@ function Explanation({ job, hasSavedNothing }: { job: Job; hasSavedNothing: bool
     ? 'It has saved no steps and no checkpoint, so it can only be restarted.'
     : steps.length > 0 && 'Resume it to keep its finished steps. A restart repeats them.';
   // The innermost step with the job's error has started last. Other failed steps may have been caught.
-  const failed = error && steps.findLast((step) => errorOfStep(step) === `${error.type}: ${error.message}`);
+  const failed = error && steps.findLast((step) => hasError(step, error));
   const sentences = [
     failed && `It failed in step "${failed.name}".`,
     wait !== null && `${wait}.`,

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { Job } from '../../../src/console/documents.ts';
-import { shortened, timelineOf } from '../../../src/console/step-rows.ts';
+import { hasError, shortened, timelineOf } from '../../../src/console/step-rows.ts';
 
 type Step = Job['steps'][number];
 
@@ -67,4 +67,17 @@ test.each([
   const namesOf = (size: number): string[] => shortened(rows, size, status).map((row) => row.step.name);
   expect(namesOf(2)).toEqual(names);
   expect(namesOf(6)).toEqual(['open', 'outer', 'broken', 'caught', 'item 48', 'item 49']);
+});
+
+test.each([
+  ['ValueError: no stock', 'no stock', true],
+  ['TaskError: ValueError: no stock, token=********', 'no stock, token=abc', true],
+  [`ValueError: https://ann:**@host says {"password": '********'}`, 'https://ann:x@host says {"password": "y"}', true],
+  ['ValueError: a long te...', 'a long text', true],
+  ['ValueError: no stock', 'no stock left', false],
+  ['ValueError: token=******** has expired', 'token=abc is unknown', false],
+  ['KeyError: token=********', 'KeyError: token=abc', false],
+  [null, 'no stock', false],
+])("a step's error %j is compared with its job's %j where it is neither masked nor cut", (error, message, isSame) => {
+  expect(hasError(step('a', { error }), { type: 'ValueError', message, traceback: null })).toBe(isSame);
 });
