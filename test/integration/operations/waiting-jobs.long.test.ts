@@ -131,6 +131,9 @@ test('a result that cannot be read costs no other task its check, and its parent
   await reaches(failed.id, 'FAILURE');
   expect((await api.app.why(failed.id)).summary).toContain("Exception({'reason': 'no stock'})");
   expect((await api.app.why(refused.id)).place).toBe('ended');
+  expect(await api.app.history.get(failed.id)).toMatchObject({ state: 'FAILURE' });
+  await app.broker.command('SET', `celery-task-meta-${failed.id}`, 'damaged');
+  expect(await api.app.history.get(failed.id)).toMatchObject({ state: 'FAILURE' });
   await expect((await parent.applyAsync()).get({ timeout: 60 })).rejects.toThrow('no stock');
   expect(api.lines.filter((line) => line.includes('Cannot check'))).toEqual([]);
 });
