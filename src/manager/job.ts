@@ -66,7 +66,7 @@ export interface Job {
   readonly steps?: readonly JobStep[];
   /**
    * The task's `version` under which the job has started. Null in job lists, before the job has stored a step, and once it
-   * is completed or cancelled.
+   * is cancelled.
    */
   readonly startVersion?: number | null;
   /** The waits of a running job while it is suspended, snoozed or about to be retried. Otherwise null. */

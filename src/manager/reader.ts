@@ -75,7 +75,7 @@ export class JobReader {
     const job = await this.#chunker.add(id);
     if (job === null || job.status === 'cancelled') return job;
     if (job.status === 'completed')
-      return job.resumedAs === null ? { ...job, steps: await readKeptSteps(this.#ports.store, id) } : job;
+      return job.resumedAs === null ? { ...job, ...(await readKeptSteps(this.#ports.store, id)) } : job;
     const { store } = this.#ports;
     const [steps, startVersion] = await Promise.all([readSteps(store, id), readStartVersion(store, id)]);
     return { ...job, startVersion, steps: (steps ?? []).map((step) => shownStep(step, job.worker !== null)) };

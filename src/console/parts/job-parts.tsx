@@ -13,12 +13,15 @@ export const JobState = ({ job }: { job: Job }) => <State of={isWaiting(job) ? '
 
 const WAITS = { call: 'Waits for a task', sleep: 'Sleeps', value: 'Waits for a value' };
 
-/** Says what a job waits for, or returns null if it does not wait. Of several steps, it names one that a list was filtered by. */
+/**
+ * Says what a job waits for, or returns null if it does not wait. Of several steps, it names one that a list was filtered
+ * by. A wait for a value comes first, because somebody has to act on it.
+ */
 export function waitText(job: Job, { waits_for: kind, waiting_step: name }: Route['params'] = {}): string | null {
   if (!isWaiting(job) || job.waiting == null) return null;
   const { steps, until: due } = job.waiting;
-  const first =
-    steps.find((step) => step.kind === (kind ?? step.kind) && step.name === (name ?? step.name)) ?? steps[0];
+  const matching = steps.filter((step) => step.kind === (kind ?? step.kind) && step.name === (name ?? step.name));
+  const first = matching.find((step) => step.kind === 'value') ?? matching[0] ?? steps[0];
   if (first === undefined) return `Waits to run again${due === null ? '' : ` at ${absolute(due)}`}`;
   const until =
     first.until === null ? '' : `${first.kind === 'sleep' ? '' : ', at most'} until ${absolute(first.until)}`;

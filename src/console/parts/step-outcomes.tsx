@@ -32,11 +32,11 @@ export function StepResult({ job, step: { name, state, kind }, isEager }: Props)
   if (route === null) return toggle('Show result');
   const result = data?.result ?? null;
   if (result === null) return isOpen ? <span class="quiet">{error?.message ?? (data && 'no result')}</span> : null;
+  const verb = kind === 'value' ? (data?.received === true ? 'received' : 'timed out, with the default') : 'returned';
   const isCut = !isOpen && result.length > PREVIEW_LENGTH;
   return (
     <span class={isOpen && result.length > PREVIEW_LENGTH ? 'result whole' : 'result'}>
-      <span class="quiet">{kind === 'value' ? 'received' : 'returned'}</span>{' '}
-      <code>{isCut ? `${result.slice(0, PREVIEW_LENGTH)}…` : result}</code>
+      <span class="quiet">{verb}</span> <code>{isCut ? `${result.slice(0, PREVIEW_LENGTH)}…` : result}</code>
       {result.length > PREVIEW_LENGTH && toggle(isOpen ? 'Less' : 'More')}
     </span>
   );

@@ -163,6 +163,7 @@ export const StepResultDocument = z
     result: nullableString.describe(
       'JSON, masked and cut after 2,000 characters. Null if none is stored, and with celeriac_hide_arguments',
     ),
+    received: z.boolean().describe("True for a value that was sent to the job. False for a wait's default"),
   })
   .meta({ id: 'StepResult' });
 

@@ -158,15 +158,29 @@ describe('a completed job', () => {
     expect(await app.broker.command('HGET', keys.record(id), 'steps')).not.toContain('private');
   });
 
-  test('does not show the steps of an earlier call with its id', async () => {
-    app.task('maybe', JOB, (task, hasStep: boolean) => (hasStep ? task.step('only', () => 'first') : 'second'));
+  test.each([
+    [{ version: 3 }, true, 3],
+    [{ version: 3 }, false, 3],
+    [{}, true, 1],
+  ])('with the options %j keeps its start version (has a step: %s)', async (options, hasStep, version) => {
+    app.task('kept', { ...JOB, ...options }, (task) => (hasStep ? task.step('only', () => 0) : task.startVersion()));
+    await work();
+    const id = await manager.createJob('kept');
+    await ended(id);
+    expect(await manager.getJob(id)).toMatchObject({ status: 'completed', startVersion: version });
+  });
+
+  test('does not show the steps or the version of an earlier call with its id', async () => {
+    app.task('maybe', { ...JOB, version: 2 }, (task, hasStep: boolean) =>
+      hasStep ? task.step('only', () => 'first') : 'second',
+    );
     await work();
     await app.sendTask('maybe', { taskId: 'same', args: [true] });
     await ended('same');
     await app.asyncResult('same').forget();
     await app.sendTask('maybe', { taskId: 'same', args: [false] });
     expect(await app.asyncResult('same').get({ timeout: 60 })).toBe('second');
-    expect((await manager.getJob('same')).steps).toEqual([]);
+    expect(await manager.getJob('same')).toMatchObject({ steps: [], startVersion: null });
   });
 });
 
@@ -187,6 +201,11 @@ describe("a step's result", () => {
       await task.step('nothing', () => undefined);
       await task.waitFor('first');
       await task.waitFor('second');
+    });
+    app.task('late', JOB, async (task) => {
+      await task.waitFor('sent', { timeout: 3600, default: false });
+      await task.waitFor('missed', { timeout: 0.01, default: false });
+      await task.waitFor('end');
     });
     await work();
     await manager.createJob('read', { jobId: 'read', userId: 'alice' });
@@ -209,6 +228,18 @@ describe("a step's result", () => {
     await manager.sendToJob('read', 'second');
     await ended('read');
     expect((await resultOf('first')).body['result']).toBeNull();
+  });
+
+  test('counts as received only if it was sent, and not if it is a default', async () => {
+    await manager.createJob('late', { jobId: 'late' });
+    await manager.sendToJob('late', 'sent', { by: 'é', at: new Date(0), amount: 1.5 });
+    await waitsIn('late', 'end');
+    const read = async (name: string) =>
+      (await api.ask(keyOf('root'), 'GET', `/jobs/late/step-result?name=${name}`)).body;
+    expect(await read('sent')).toMatchObject({ received: true });
+    expect(await read('missed')).toMatchObject({ result: 'false', received: false });
+    await manager.sendToJob('late', 'missed', true);
+    expect(await read('missed')).toMatchObject({ result: 'false', received: false });
   });
 
   test('reaches no other role and no other route, and no admin with celeriac_hide_arguments', async () => {

@@ -33,6 +33,10 @@ const REFUNDS = { paid: [1, 'alice'], refused: [2, 'bob'], closed: [29, 'alice']
       app.task('stock.count', { bind: true, job: true }, (task) =>
         task.call('count', app.signature('tasks.fail', { args: ['<b>no such shelf</b>'] }).set({ queue: 'python' })),
       );
+      app.task('stock.order', { bind: true, job: true }, async (task) => {
+        await task.waitFor('veto', { timeout: 0.01, default: false });
+        await Promise.all([task.sleep('delivery', 86_400), task.waitFor('receipt')]);
+      });
       app.task('stock.remind', { bind: true, job: true }, (task) => task.sleep('a week', 7 * 86_400));
     });
     const env = { NODE_OPTIONS: '', DATABASE_URL: database, CELERY_BROKER_URL: broker, CELERY_RESULT_BACKEND: broker };
@@ -108,6 +112,13 @@ const REFUNDS = { paid: [1, 'alice'], refused: [2, 'bob'], closed: [29, 'alice']
     await operator.inspect();
   });
 
+  test('a default is not shown as an answer, and a wait for a value is named before a sleep', async () => {
+    await operator.open(`jobs/${await api.manager.createJob('stock.order')}`);
+    await operator.sees('Waits for a value in step "receipt". Another step waits too.');
+    await operator.sees('timed out, with the default false', step('veto'));
+    await operator.inspect();
+  });
+
   test('a value is sent only after its confirmation, and only if it is JSON', async () => {
     await operator.open('jobs/refused');
     await operator.choose('Send a value');
@@ -126,7 +137,7 @@ const REFUNDS = { paid: [1, 'alice'], refused: [2, 'bob'], closed: [29, 'alice']
       await operator.inspect();
     });
     await statusIs('failed');
-    await operator.sees('{"by": "ann", "token": "********"}', step('approval'));
+    await operator.sees('received {"by": "ann", "token": "********"}', step('approval'));
     await operator.sees('at refundCard', operator.table('Steps'));
     await operator.inspect();
   });

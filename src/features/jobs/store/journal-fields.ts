@@ -179,7 +179,7 @@ export interface FormerCall extends Pick<ChildCall, 'id' | 'hash' | 'isJoined'> 
   readonly keptUntilMs: number | null;
 }
 
-interface JournalStore {
+export interface JournalStore {
   readonly redis: RedisPort;
   readonly keys: JobKeys;
 }
@@ -231,7 +231,11 @@ export async function readSteps(store: JournalStore, id: string): Promise<StepRe
 }
 
 /** A key that another program has overwritten has no fields. */
-async function readFields({ redis, keys }: JournalStore, id: string, fields: string[]): Promise<(string | null)[]> {
+export async function readFields(
+  { redis, keys }: JournalStore,
+  id: string,
+  fields: string[],
+): Promise<(string | null)[]> {
   try {
     return (await redis.command('HMGET', keys.results(id), ...fields)) as (string | null)[];
   } catch (error) {

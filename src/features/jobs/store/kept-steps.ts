@@ -1,11 +1,10 @@
 /**
  * The steps of a completed job. Its end deletes the journal, and first copies the names, states and times of the latest
- * steps to the record (lua/keep-steps.lua). Each is a list, which takes less than half the memory of an object.
+ * steps to the record, with the start version (lua/keep-steps.lua). Each step is a list, which takes less than half the
+ * memory of an object.
  */
 import { RedisReplyError } from '../../../errors.ts';
-import type { RedisPort } from '../../../redis/base/port.ts';
-import { readSteps, type JobStep } from './journal-fields.ts';
-import type { JobKeys } from './keys.ts';
+import { readStartVersion, readSteps, type JobStep, type JournalStore } from './journal-fields.ts';
 import { FIELD } from './record.ts';
 
 /** lua/keep-steps.lua has the same number. */
@@ -23,16 +22,19 @@ type Row = readonly [
 ];
 
 export async function readKeptSteps(
-  store: { readonly redis: RedisPort; readonly keys: JobKeys },
+  store: JournalStore,
   id: string,
-): Promise<JobStep[]> {
+): Promise<{ readonly steps: JobStep[]; readonly startVersion: number | null }> {
   // A job is completed once its result is stored, which is before its end. In this order, one of the reads finds the steps.
-  const journal = (await readSteps(store, id)) ?? [];
-  const kept = await store.redis.command('HGET', store.keys.record(id), FIELD.steps).catch((error: unknown) => {
-    if (error instanceof RedisReplyError && error.reply === 'WRONGTYPE') return null;
-    throw error;
-  });
-  return (typeof kept === 'string' ? parseRows(kept) : journal.slice(-MAX_KEPT_STEPS).map(rowOf)).map(stepOf);
+  const [journal, version] = await Promise.all([readSteps(store, id), readStartVersion(store, id)]);
+  const [kept = null, keptVersion] = (await store.redis
+    .command('HMGET', store.keys.record(id), FIELD.steps, FIELD.startVersion)
+    .catch((error: unknown) => {
+      if (error instanceof RedisReplyError && error.reply === 'WRONGTYPE') return [];
+      throw error;
+    })) as (string | null)[];
+  const rows = kept === null ? (journal ?? []).slice(-MAX_KEPT_STEPS).map(rowOf) : parseRows(kept);
+  return { steps: rows.map(stepOf), startVersion: Number(keptVersion) || (version ?? (kept === null ? null : 1)) };
 }
 
 /** Returns no rows for a damaged text. They are only displayed. */

@@ -200,6 +200,8 @@ export const FIELD = {
   hadSteps: 'had_steps',
   /** The latest steps of a completed job (kept-steps.ts). */
   steps: 'steps',
+  /** The start version of a completed job, if its task has a `version`. */
+  startVersion: 'start_version',
 } as const;
 
 /** The parsed fields of the hash `celeriac:job:<id>`, except for the message, which may be large. */

@@ -1,41 +1,44 @@
 /** Reads the outcome of one step from a job's journal, for display. A damaged one counts as missing. */
-import { RedisReplyError } from '../../../errors.ts';
 import { loads } from '../../../protocol/serializers/json.ts';
-import type { RedisPort } from '../../../redis/base/port.ts';
-import { NOTE_PREFIXES, RESULT_PREFIX, VALUE_PREFIX, type ChildCall } from './journal-fields.ts';
-import type { JobKeys } from './keys.ts';
+import {
+  NOTE_PREFIXES,
+  readFields,
+  RESULT_PREFIX,
+  VALUE_PREFIX,
+  type ChildCall,
+  type JournalStore,
+} from './journal-fields.ts';
 
-interface Store {
-  readonly redis: RedisPort;
-  readonly keys: JobKeys;
-}
-
-/** Returns the result of a finished step, or else the value that was sent under its name. */
-export function readStepResult(store: Store, id: string, name: string): Promise<unknown> {
-  return readFirst(store, id, [RESULT_PREFIX + name, VALUE_PREFIX + name]);
+/**
+ * Returns the result of a finished step, or else the value that was sent under its name. A wait that has returned its
+ * default has not received that, even if another value has come too late.
+ */
+export async function readStepResult(
+  store: JournalStore,
+  id: string,
+  name: string,
+): Promise<{ readonly value: unknown; readonly isReceived: boolean }> {
+  const [result = null, sent = null] = await readFields(store, id, [RESULT_PREFIX + name, VALUE_PREFIX + name]);
+  return { value: decoded(result ?? sent), isReceived: sent !== null && (result ?? sent) === sent };
 }
 
 /** Returns the outcome of a step's call that has failed. One that has timed out has none. */
 export async function readChildFailure(
-  store: Store,
+  store: JournalStore,
   id: string,
   name: string,
   childId: string,
 ): Promise<Exclude<ChildCall['failure'], 'timeout'>> {
-  const calls = await readFirst(store, id, [NOTE_PREFIXES.calls + name]);
+  const calls = decoded((await readFields(store, id, [NOTE_PREFIXES.calls + name]))[0]);
   const failure = Array.isArray(calls)
     ? (calls as (ChildCall | null)[]).findLast((call) => call?.id === childId)?.failure
     : undefined;
   return failure === 'timeout' ? undefined : failure;
 }
 
-async function readFirst({ redis, keys }: Store, id: string, fields: readonly string[]): Promise<unknown> {
-  const texts = await redis.command('HMGET', keys.results(id), ...fields).catch((error: unknown) => {
-    if (error instanceof RedisReplyError && error.reply === 'WRONGTYPE') return [];
-    throw error;
-  });
+function decoded(text: string | null | undefined): unknown {
   try {
-    return loads((texts as (string | null)[]).find((text) => text !== null) ?? '');
+    return loads(text ?? '');
   } catch {
     return undefined; // Also for the empty text of a step that has returned nothing.
   }

@@ -82,10 +82,12 @@ async function stepError({ manager, id, job, input }: JobCall<StepQuery>): Promi
 async function stepResult({ app, manager, id, input }: Call<StepQuery>): Promise<z.output<typeof StepResultDocument>> {
   const { celeriacHideArguments: isHidden, celeriacSecretNames: secretNames } = app.config;
   const { name } = input;
-  const value = isHidden ? undefined : await readStepResult((await manager.parts()).store, id, name);
-  if (value === undefined) return { job_id: (await manager.getJob(id)).jobId, name, result: null };
+  const stored = isHidden ? undefined : await readStepResult((await manager.parts()).store, id, name);
+  if (stored?.value === undefined)
+    return { job_id: (await manager.getJob(id)).jobId, name, result: null, received: false };
   // The result of a step such as "get token" is the secret itself.
-  return { job_id: id, name, result: shownText(isSecretLabel(name, secretNames) ? STARS : value, secretNames) };
+  const result = shownText(isSecretLabel(name, secretNames) ? STARS : stored.value, secretNames);
+  return { job_id: id, name, result, received: stored.isReceived };
 }
 
 /** Returns JSON with a space after each comma and colon, at which a page can break the line. */

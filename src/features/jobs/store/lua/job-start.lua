@@ -30,7 +30,7 @@ if needs_message then
   redis.call('HSET', RECORD, ARGV[19], ARGV[20])
 end
 redis.call('HDEL', RECORD, 'waits_since', 'succeeding', 'ended', 'ended_as', 'ended_at', 'unpaused', 'restarted_as',
-  'restart_sent', 'waiting', 'steps', 'missing_since', 'ignored')
+  'restart_sent', 'waiting', 'steps', 'start_version', 'missing_since', 'ignored')
 index_waits(INDEX, ARGV[5], waiting, false)
 redis.call('PERSIST', RECORD)
 redis.call('PERSIST', KEYS[7])

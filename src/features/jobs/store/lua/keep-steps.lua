@@ -1,11 +1,14 @@
--- Copies the latest steps of a completed job from its journal to its record, in the form that ../kept-steps.ts reads.
--- `prefix` is that of the call's fields in the journal.
+-- Copies the latest steps and the start version of a completed job from its journal to its record, in the form that
+-- ../kept-steps.ts reads. `prefix` is that of the call's fields in the journal.
 local MAX_KEPT_STEPS = 100
 
 local function keep_steps(record, journal, prefix)
-  local count = tonumber(redis.call('HGET', journal, prefix .. 'celeriac:steps')) or 0
+  local counted, version = unpack(redis.call('HMGET', journal, prefix .. 'celeriac:steps', prefix .. 'celeriac:version'))
+  local count = tonumber(counted) or 0
   -- The journal of a resumed job is outdated. Its successor has the steps.
-  if count < 1 or redis.pcall('HEXISTS', record, 'resumed_as') ~= 0 then return end
+  if (count < 1 and not version) or redis.pcall('HEXISTS', record, 'resumed_as') ~= 0 then return end
+  if version then redis.call('HSET', record, 'start_version', version) end
+  if count < 1 then return end
   local fields, rows = {}, {}
   for n = math.max(0, count - MAX_KEPT_STEPS), count - 1 do fields[#fields + 1] = prefix .. 'celeriac:step:' .. n end
   for _, text in ipairs(redis.call('HMGET', journal, unpack(fields))) do
