@@ -191,9 +191,11 @@ export class ResumableRun implements RunHooks {
   async replace(signature: object, send: () => Promise<never>): Promise<never> {
     const task = this.#task;
     const { headers, deliveryInfo } = task.request;
-    // Later, the state could overwrite the replacement's outcome.
-    await this.#quiet?.catchUp();
+    // A race may have left a wait open. If that suspended the run now, the job would wait without its steps.
+    const activity = this.steps.root.caller.activity.open('step', 'task.replace');
     try {
+      // Later, the state could overwrite the replacement's outcome.
+      await this.#quiet?.catchUp();
       if (await this.#carriesOver(signature)) return await send();
       if (this.#hasOwnProgress) {
         const clearing = this.checkpoint.clear();
@@ -214,6 +216,8 @@ export class ResumableRun implements RunHooks {
     } catch (thrown) {
       if (!isIgnore(thrown)) this.#isReplaced = false;
       throw thrown;
+    } finally {
+      activity.close();
     }
   }
 

@@ -1,5 +1,6 @@
 /** Jobs that outlive deploys, or wake many times. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { Celeriac, type JobManager, type TaskContext } from '../../../../src/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
@@ -240,6 +241,18 @@ describe('a job that replaces itself', () => {
     await manager.sendToJob(id, 'stop', null);
     await manager.sendToJob(id, 'go', true);
     expect(await resultOf(id)).toBeNull();
+  });
+
+  test('is not suspended meanwhile by the loser of a race', async () => {
+    const id = await manager.createJob('job');
+    const handler: Handler = async (task, from) => {
+      if (from > 0) return 'replaced';
+      await Promise.race([task.waitFor('stop'), task.sleep('tick', 0)]);
+      return task.replace(signature('job', 1));
+    };
+    const lines = await deploy(handler, { onReplace: () => sleep(500) });
+    expect(await resultOf(id)).toBe('replaced');
+    expect(lines.filter((line) => line.includes('waits in step'))).toEqual([]);
   });
 
   test('passes on the values that no step has received, and nothing else', async () => {
