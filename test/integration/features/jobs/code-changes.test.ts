@@ -90,7 +90,9 @@ const ROWS: readonly Row[] = [
     after: becomes(steps(step('pay', 'new'), call('notify', 'new'))),
     check: async (id) => {
       expect(await resultOf(id)).toEqual(['new', 'new']);
-      expect(workerLog).toContainEqual(expect.stringContaining('"charge"'));
+      // The warning names one of the two, in the order in which Redis returns them.
+      const warnings = workerLog.filter((line) => line.includes('"pay" has run'));
+      expect(warnings).toEqual([expect.stringMatching(/the finished step "(charge|mail)"/u)]);
     },
   },
   {
