@@ -98,11 +98,11 @@ export class CallWatcher {
     this.forget(field);
     const fields = this.#waking.get(queue) ?? [];
     this.#waking.set(queue, fields);
-    if (fields.push(field) === 1) void endOfTurn().then(() => this.#wake(queue, fields.splice(0)));
+    if (fields.push(field) === 1) void endOfTurn().then(() => this.wake(queue, fields.splice(0)));
   }
 
   /** Never rejects. The sweep, or the time at which each message is due, makes up for an error. */
-  async #wake(queue: string, fields: readonly string[]): Promise<void> {
+  async wake(queue: string, fields: readonly string[]): Promise<void> {
     const { channel, logger } = this.#ports;
     if (fields.length === 0) return;
     for (const field of fields) this.forget(field);
@@ -116,9 +116,9 @@ export class CallWatcher {
   async close(): Promise<void> {
     const watches = [...this.#watches].slice(-MAX_HANDED_OVER);
     for (const field of this.#watches.keys()) this.forget(field);
-    for (const [queue, fields] of this.#waking) await this.#wake(queue, fields.splice(0));
+    for (const [queue, fields] of this.#waking) await this.wake(queue, fields.splice(0));
     for (const queue of new Set(watches.map(([, watch]) => watch.queue)))
-      await this.#wake(
+      await this.wake(
         queue,
         watches.flatMap(([field, watch]) => (watch.queue === queue ? field : [])),
       );
@@ -143,7 +143,7 @@ export class CallWatcher {
     const { backend, signal } = this.#ports;
     for await (const fields of fieldsWithEndedCalls(this.#messages, backend, queue)) {
       if (signal.aborted) return;
-      if (fields.length > 0) await this.#wake(queue, fields);
+      if (fields.length > 0) await this.wake(queue, fields);
     }
   }
 }
