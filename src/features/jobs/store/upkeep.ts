@@ -161,7 +161,12 @@ export class Upkeep {
   /** Returns true if the job's keys must not expire. */
   async #check(job: KeptJob, renewals: Renewals): Promise<boolean> {
     const { id, record } = job;
-    if (record?.resumedAs != null) return this.#checkFormerId(job);
+    if (record?.resumedAs != null) {
+      const leadsOn = await this.#checkFormerId(job);
+      // The successor's first check is due only a whole interval after the resume, which would leave its chords a gap.
+      if (leadsOn && !record.hasEnded) await renewals.addChords(job);
+      return leadsOn;
+    }
     if (record?.hasEnded === true) {
       if (record.endedAs !== 'failed' || !(await renewals.addChildren(id))) await this.#kept.release(job);
       return false;

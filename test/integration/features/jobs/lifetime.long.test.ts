@@ -6,6 +6,7 @@ import { Celeriac, chord, group, JobManager } from '../../../../src/index.ts';
 import { brokerSettings } from '../../../../src/broker/base/settings.ts';
 import { Places } from '../../../../src/broker/places/places.ts';
 import { jobKeysAt } from '../../../../src/features/jobs/store/keys.ts';
+import { JobStore } from '../../../../src/features/jobs/store/store.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
 import { TestCluster } from '../../../support/cluster.ts';
@@ -134,6 +135,24 @@ describe('an unfinished job', () => {
     await until('the renewal', async () => Number(await redis.command('TTL', backend.metas.key('nested'))) > 500);
     await shop.approve('member');
     expect(await result.get({ timeout: 60 })).toEqual([[1, 1], 'yes']);
+  });
+
+  test('keeps its chord between a resume and the first check of its successor', async () => {
+    const shop = await open({ resultChordExpires: 600, resultFailureExpires: 2 });
+    const { backend, keys, manager, redis } = shop;
+    const worker = await shop.work();
+    const one = shop.app.signature('celery.accumulate');
+    await chord([one, shop.order.s().set({ taskId: 'member' })], one).applyAsync();
+    await shop.waits('member');
+    await manager.pauseJob('member');
+    await until('the pause', async () => (await manager.getJob('member')).state === 'PAUSED');
+    await worker.stop();
+    await redis.command('ZADD', keys.index('kept'), Date.now() + 600_000, await manager.resumeJob('member'));
+    const groupId = (await new JobStore(redis, keys).message('member'))?.groupId as string;
+    const chordKeys = backend.chords.keysOf?.(groupId) ?? [];
+    for (const key of chordKeys) await redis.command('EXPIRE', key, 100);
+    await manager.start();
+    await until('the renewal', async () => (await shop.ttls(...chordKeys)).some((ttl) => ttl > 500));
   });
 
   test('that has failed keeps the results of its children, and the steps of the failed one', async () => {
