@@ -12,7 +12,6 @@ import { BrokerConnectionError, RedisReplyError } from '../../errors.ts';
 import { asError, isReplyError, replyError, replyCode } from '../base/errors.ts';
 import type { Perishable } from '../dialing/client.ts';
 import { RedisLink } from './link.ts';
-import { ScriptCall } from './script-call.ts';
 import { type RedisOptions } from '../base/options.ts';
 import { type RedisArgument, type RedisCommand, type RedisEvents, type RedisPort, type Script } from '../base/port.ts';
 import { type RedisTarget } from '../address/url.ts';
@@ -204,7 +203,11 @@ class RedisConnection implements RedisPort {
     const call: RedisArgument[] = [digest, keys.length, ...keys, ...args];
     const loading = this.#loading.size > 0 ? this.#loading.get(digest) : undefined;
     if (loading) return this.#loadAndEvaluate(script, call, reply, loading);
-    const command = new ScriptCall(call, reply === 'text' ? TEXT : BYTES);
+    const command = new Command('EVALSHA', [], reply === 'text' ? TEXT : BYTES);
+    // Set the arguments here instead of passing them to the constructor. The constructor flattens nested arrays, which
+    // we do not have, and that takes longer than the rest of this method.
+    command.args = call;
+    command.stringifyArguments();
     if (script.maxDelayMs !== undefined) (command as Perishable).sendByMs = performance.now() + script.maxDelayMs;
     // A Command refers to closures that V8 allocates in its old generation, so it lives until a full collection.
     // Unless its two arrays are emptied, so do the messages in its arguments and reply, and the socket's buffers.
