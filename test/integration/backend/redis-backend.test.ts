@@ -348,7 +348,7 @@ describe('reading', () => {
     const { backend } = testBackend(url);
     await redis.command('RPUSH', key('a'), 'x');
     await expect(backend.fetch('a')).rejects.toThrow(/WRONGTYPE/);
-    expect(String(await backend.fetchMany(['a']))).toMatch(/WRONGTYPE/);
+    expect(await backend.fetchMany(['a'])).toMatchObject([{ message: expect.stringContaining('WRONGTYPE') }]);
   });
 
   test('a serializer outside of result_accept_content is refused', async () => {
