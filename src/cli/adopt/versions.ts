@@ -8,6 +8,8 @@ import type { Finding, PythonApp } from './python-app.ts';
 
 /** The versions from which these settings have an effect. Celery: app/amqp.py, 5.3.0; backends/base.py, 5.7.0. */
 const EFFECTIVE_FROM = { task_compression: '5.3', result_compression: '5.7' };
+/** Task options that came with Celery 5.7, but that an annotation can set in any version. Celery: app/task.py, 5.7.0. */
+const NEW_OPTIONS = new Set(['retry_on_worker_lost']);
 const BACKEND_OPTIONS = 'result_backend_transport_options';
 
 type VersionedSettings = Pick<PythonApp, 'celery' | 'settings'>;
@@ -20,12 +22,25 @@ export function effectiveSettings(app: VersionedSettings, findings: Finding[]): 
   const ignored = Object.entries(EFFECTIVE_FROM).filter(([name, from]) => app.settings[name] && isBefore(app, from));
   for (const [subject, from] of ignored) findings.push({ kind: 'version', subject, details: [`needs Celery ${from}`] });
   const kept = Object.entries(app.settings).filter(([name]) => !ignored.some(([subject]) => subject === name));
-  return Object.fromEntries(
-    kept.map(([name, value]) => [
-      name,
-      name === BACKEND_OPTIONS ? effectiveBackendOptions(app, value, findings) : value,
-    ]),
-  );
+  return Object.fromEntries(kept.map(([name, value]) => [name, effectiveValue(app, name, value, findings)]));
+}
+
+function effectiveValue(app: VersionedSettings, name: string, value: unknown, findings: Finding[]): unknown {
+  if (name === BACKEND_OPTIONS) return effectiveBackendOptions(app, value, findings);
+  return name === 'task_annotations' && isBefore(app, '5.7') ? withoutNewOptions(value, findings) : value;
+}
+
+/** @param annotations - a table of options by task, or a list of such tables */
+function withoutNewOptions(annotations: unknown, findings: Finding[]): unknown {
+  if (Array.isArray(annotations)) return annotations.map((table) => withoutNewOptions(table, findings));
+  if (!isObjectNotArray(annotations)) return annotations;
+  const entries = Object.entries(annotations).map(([task, options]) => {
+    if (!isObjectNotArray(options)) return [task, options];
+    const details = [...NEW_OPTIONS].flatMap((name) => (name in options ? `${name} of ${task} needs Celery 5.7` : []));
+    if (details.length > 0) findings.push({ kind: 'version', subject: 'task_annotations', details });
+    return [task, Object.fromEntries(Object.entries(options).filter(([name]) => !NEW_OPTIONS.has(name)))];
+  });
+  return Object.fromEntries(entries);
 }
 
 /** Celery: _add_global_keyprefix in backends/base.py, 5.3.0 and 5.5.0. */

@@ -76,6 +76,17 @@ test.each([
 });
 
 test.each([
+  ['5.6.3', { acks_late: true }, [['retry_on_worker_lost of * needs Celery 5.7']]],
+  ['5.7.0', { acks_late: true, retry_on_worker_lost: true }, []],
+])('with Celery %s, an annotation keeps the task options that this version has', (celery, kept, notes) => {
+  const { settings, findings } = adoptFrom(celery, {
+    task_annotations: [{ '*': { acks_late: true, retry_on_worker_lost: true } }],
+  });
+  expect(settings['task_annotations']).toEqual({ '*': kept });
+  expect(findings.filter(({ kind }) => kind === 'version').map(({ details }) => details)).toEqual(notes);
+});
+
+test.each([
   ['5.6.2', false, [{ subject: 'ignore_result', details: ['ignores'] }]],
   ['5.5.3', true, [{ subject: 'ignore_result', details: ['ignores', 'plain'] }]],
   ['5.6.3', false, [{ subject: 'ignore_result, if the task retries', details: ['ignores'] }]],
