@@ -113,8 +113,9 @@ export class Health {
       queues: async () => this.#queues(discovery, (await past.catch(() => null))?.workers ?? []),
       tasks: async () => ({ drops: await drops, ...(await this.#tasks(await past, await records)) }),
       workers: async () => {
-        const { workers } = await past;
-        return { workers, deaths: await deaths, clocks: clocksOf(workers) };
+        // Both are awaited at once, because both reject if the history cannot be read.
+        const [{ workers }, lost] = await Promise.all([past, deaths]);
+        return { workers, deaths: lost, clocks: clocksOf(workers) };
       },
       chords: async () => ({
         hungChords: await hungChords(app, await past, await deaths),
