@@ -22,7 +22,7 @@ export interface ProgressAddress {
   /** Moves the call to the front first. Only the first access of a run does, so that two runs do not trade places at each write. */
   readonly takesFront?: boolean;
   /** The reply to a read or write tells whether one of these keys exists. */
-  readonly flags?: readonly string[] | undefined;
+  readonly flags?: readonly string[];
   /** A write does nothing if one of these fields exists. */
   readonly unlessSet?: readonly string[] | undefined;
   /**

@@ -109,7 +109,7 @@ export class Progress {
   }
 
   /** Each `await` is costly in a run, so only the first accesses wait for the store and the call. None overtakes those. */
-  #apply(action: ProgressAction, { flags, unlessSet, version }: Conditions = {}): Promise<StoredProgress> {
+  #apply(action: ProgressAction, { flags = [], unlessSet, version }: Conditions = {}): Promise<StoredProgress> {
     const takesFront = this.#ports.isRun === true && !this.#isUsed && action.kind !== 'clear';
     this.#isUsed = true;
     const apply = ({ values, key, hash, keptWith, call }: Location): Promise<StoredProgress> =>
