@@ -81,15 +81,19 @@ describe('the recorded durations of test files', () => {
   /** A fresh clone installs and builds first. */
   const INSTALL_MINUTES = 2;
 
-  test('cover nine tenths of the test files; CONTRIBUTING.md says how to record them', () => {
+  /** A sum says nothing if over 2% of the files are missing from it. CONTRIBUTING.md says how to record them. */
+  function expectRecorded(): void {
     const files: string[] = WITH_FILES.flatMap((suite) => testFilesOf(suite, readArguments(['--all'])));
     const recorded = files.filter((file) => durations.some(([name]) => file.endsWith(name)));
-    expect(recorded.length / files.length).toBeGreaterThan(0.9);
-  });
+    expect(recorded.length / files.length).toBeGreaterThanOrEqual(0.98);
+  }
+
   test('keep npm test within 4 minutes', () => {
+    expectRecorded();
     expect(quick).toBeLessThan(4);
   });
   test('keep .ci/run within 60 minutes', () => {
+    expectRecorded();
     expect(INSTALL_MINUTES + quick + estimateWallTime(secondsOf('long'), 3) / 60).toBeLessThan(60);
   });
   test('make the runner start files without a recorded duration first, and then the slowest', () => {
