@@ -1,4 +1,4 @@
-/** What a step has returned or received, and how its child has failed. Each takes a request of its own. */
+/** Shows a step's result or received value, and its child's failure. Each takes a request of its own. */
 import { useState } from 'preact/hooks';
 import { path, query, useApi } from '../api.ts';
 import type { Api, Job } from '../documents.ts';
