@@ -179,7 +179,7 @@ export class RedisLink implements OpenLink {
    */
   ref(): void {
     this.#awaited += 1;
-    if (this.#awaited === 1) (this.client.stream as Socket | undefined)?.ref();
+    if (this.#awaited === 1) this.#openSocket?.ref();
   }
 
   unref(): void {
@@ -188,7 +188,13 @@ export class RedisLink implements OpenLink {
   }
 
   #unrefIfIdle(): void {
-    if (!this.holdsProcess && this.#awaited === 0) (this.client.stream as Socket | undefined)?.unref();
+    if (!this.holdsProcess && this.#awaited === 0) this.#openSocket?.unref();
+  }
+
+  /** On a closed socket, each `ref()` or `unref()` would add a listener for a `connect` that never comes. */
+  get #openSocket(): Socket | undefined {
+    const socket = this.client.stream as Socket | undefined;
+    return socket?.destroyed === false ? socket : undefined;
   }
 
   /** Returns the error for a command that failed because of the connection, as opposed to an error reply from Redis. */

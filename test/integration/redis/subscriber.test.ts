@@ -1,6 +1,6 @@
-import { beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, jest, test } from '@jest/globals';
 import { once } from 'node:events';
-import { connect, createServer, type AddressInfo } from 'node:net';
+import { connect, createServer, Socket, type AddressInfo } from 'node:net';
 import { BrokerConnectionError } from '../../../src/errors.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';
 import { type RedisOptions } from '../../../src/redis/base/options.ts';
@@ -170,4 +170,22 @@ test('subscribing rejects when the connection gives up, and after close', async 
   await closed.close();
   await closed.close();
   await expect(closed.subscribe('b')).rejects.toThrow(/is closed/);
+});
+
+test('subscriptions that come and go during an outage add no listeners to the closed socket', async () => {
+  const server = await startServer();
+  const subscriber = open(server.url, { holdsProcess: false });
+  await subscriber.subscribe('a');
+  await subscriber.unsubscribe('a');
+  const lost = new Promise((resolve) => subscriber.on('lost', resolve));
+  await server.stop();
+  await lost;
+  const listen = jest.spyOn(Socket.prototype, 'once');
+  onCleanup(() => listen.mockRestore());
+  for (let turn = 0; turn < 20; turn++) {
+    subscriber.subscribe('a').catch(() => undefined);
+    subscriber.unsubscribe('a').catch(() => undefined);
+  }
+  const closed = (listen.mock.contexts as Socket[]).filter((socket) => socket.destroyed);
+  expect(closed).toHaveLength(0);
 });
