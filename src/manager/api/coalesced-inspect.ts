@@ -26,7 +26,7 @@ export function coalesce<T>(load: () => Promise<T>): () => Promise<T> {
   };
 }
 
-export async function withTimeout<T>(ms: number, promise: Promise<T>): Promise<T> {
+export async function rejectAfter<T>(ms: number, promise: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const timeout = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(new Error(`no reply within ${ms} ms`)), ms);

@@ -14,7 +14,7 @@ import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { PACES } from '../command-budget.ts';
-import { coalesce, withTimeout } from './coalesced-inspect.ts';
+import { coalesce, rejectAfter } from './coalesced-inspect.ts';
 
 /** Python's solo pool sends no heartbeat during a task, and nothing else shows it here. So any worker gets this long. */
 const BUSY_MS = 60_000;
@@ -162,7 +162,7 @@ export class Workers {
     // No worker was found through heartbeats or through its registration in Redis. Broadcast a ping as a last resort.
     // It finds Python workers that run with `--without-heartbeat`, or that have sent no heartbeat since this manager
     // started.
-    const replies = await withTimeout(BROADCAST_TIMEOUT_MS, this.#app.control.ping({ timeout: REPLY_TIMEOUT_SECONDS }));
+    const replies = await rejectAfter(BROADCAST_TIMEOUT_MS, this.#app.control.ping({ timeout: REPLY_TIMEOUT_SECONDS }));
     return replies.flatMap((reply) => (isObjectNotArray(reply) ? Object.keys(reply) : [])).sort();
   }
 
@@ -176,7 +176,7 @@ export class Workers {
     const inspect = this.#app.control.inspect({ timeout: REPLY_TIMEOUT_SECONDS });
     const pending = Promise.all([inspect.registered(), inspect.activeQueues()]);
     const [[registered, consumed], alive] = await Promise.all([
-      withTimeout(BROADCAST_TIMEOUT_MS, pending),
+      rejectAfter(BROADCAST_TIMEOUT_MS, pending),
       this.names(),
     ]);
     for (const [node, list] of Object.entries(registered ?? {})) {

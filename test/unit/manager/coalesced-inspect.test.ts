@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
-import { withTimeout } from '../../../src/manager/api/coalesced-inspect.ts';
+import { rejectAfter } from '../../../src/manager/api/coalesced-inspect.ts';
 
 test('a broadcast that never ends fails after its timeout, and one that ends in time has its replies', async () => {
-  await expect(withTimeout(5, new Promise(() => undefined))).rejects.toThrow('no reply within 5 ms');
-  expect(await withTimeout(60_000, Promise.resolve(['pong']))).toEqual(['pong']);
+  await expect(rejectAfter(5, new Promise(() => undefined))).rejects.toThrow('no reply within 5 ms');
+  expect(await rejectAfter(60_000, Promise.resolve(['pong']))).toEqual(['pong']);
 });
