@@ -48,6 +48,7 @@ export function composeWorker(parts: Parts): Composition {
       (request) => admission.debounce.begin(request),
       (request) => core.checkBeforeStart(request),
       (request) => jobs.isNotRetried(request),
+      (request) => jobs.versions.check(request),
       (request) => jobs.mayStart(request),
       (request) => jobs.waits.checkSteps(request),
       (request) => core.checkCrashLimit(request),

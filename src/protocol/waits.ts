@@ -41,6 +41,8 @@ export interface Waits {
   readonly idleMs: number;
   /** How often the run has reported progress outside its steps. The next run repeats these reports. */
   readonly reports?: number;
+  /** The task's `version` on the worker that has suspended it. The job has started under this or a lower one. */
+  readonly version?: number;
   /** Set if a call may turn out to be lost. */
   readonly loss?: LossCheck;
   /** The message's `expires` header, which applies to the handler's own retries only. */

@@ -184,7 +184,7 @@ export interface TaskOptions<Context = TaskContext> extends TaskHooks<Context> {
   readonly pauseOnProgress?: boolean;
   /**
    * The version of the handler's steps. Raise it when a deploy changes them, and keep the old path for jobs whose
-   * `task.startVersion()` is lower.
+   * `task.startVersion()` is lower. A worker leaves jobs that have started under a higher version to newer workers.
    * @defaultValue 1
    */
   readonly version?: number;

@@ -26,6 +26,7 @@ import { JobSuccession } from './job-succession.ts';
 import { clearProgress, keepProgress } from './kept-progress.ts';
 import { serveUnattended } from '../store/unattended.ts';
 import { Upkeep } from '../store/upkeep.ts';
+import { VersionGate } from './version-gate.ts';
 import { WaitGate } from './wait-gate.ts';
 import { continuationOf } from '../../continuation/worker/continuation.ts';
 import { forgetRetryMark, isNotRetried } from './retry-marks.ts';
@@ -55,6 +56,7 @@ export class Jobs implements WorkerFeature {
   /** Undefined unless the result backend is Redis, where the state of jobs is stored. */
   readonly runs: JobRuns | undefined;
   readonly waits: WaitGate;
+  readonly versions: VersionGate;
   readonly #gate: JobGate | undefined;
   readonly #store: JobStore | undefined;
   readonly #upkeep: Upkeep | undefined;
@@ -68,6 +70,7 @@ export class Jobs implements WorkerFeature {
     this.#upkeep = ports?.upkeep;
     this.runs = runs;
     this.#gate = ports && runs && new JobGate(ports, runs);
+    this.versions = new VersionGate(parts, isJob);
     this.waits = new WaitGate(
       parts,
       (request) => (isJob(request) ? runs : undefined),

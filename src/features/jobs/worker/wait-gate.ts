@@ -86,9 +86,10 @@ export class WaitGate {
     const { channel, logger, taskEvents } = this.#ports;
     if (channel.isBroadcast(request.delivery)) return false;
     const wasHeld = !request.isAcknowledged;
+    const { version } = request.type.definition.options;
     await this.#jobOf(request)?.keepProgress(request);
     // An acknowledged message that was routed to several queues may find its field in use.
-    if (!(await this.#park(request, waits))) return wasHeld;
+    if (!(await this.#park(request, version === undefined ? waits : { ...waits, version }))) return wasHeld;
     taskEvents.suspended(request);
     logger.info(suspensionMessage(request, waits), request.logFields);
     return true;
@@ -219,7 +220,7 @@ export class WaitGate {
 }
 
 /** Returns null unless the task is suspended. A rerun or the dead letter of a failure has waits too, but no ETA. */
-function openWaitsOf({ headers, envelope }: Request): Waits | null {
+export function openWaitsOf({ headers, envelope }: Request): Waits | null {
   return headers.eta === null ? null : waitsOf(envelope);
 }
 
