@@ -5,6 +5,7 @@
  */
 import type { KeyValue } from '../../backend/key-value.ts';
 import { ConfigError } from '../../errors.ts';
+import { CALL_HEADER } from '../../protocol/origin.ts';
 import { dumps, loads } from '../../protocol/serializers/json.ts';
 import type { Args } from '../arguments/binding.ts';
 import { changedLinks } from '../outcome/request-changes.ts';
@@ -55,7 +56,7 @@ export function cachedRun(
     try {
       // Not the run's own store, because the task need not wait for the end of an outage.
       store = await partsOf(context).runtime.values();
-      const cached = await store.get(cacheKey);
+      const cached = mayHaveSteps(context) ? null : await store.get(cacheKey);
       if (cached !== null) return loads(cached);
     } catch (error) {
       context.logger.warn(`the cache ${cacheKey} could not be read`, { error });
@@ -70,6 +71,14 @@ export function cachedRun(
     }
     return result;
   };
+}
+
+/** A call that has finished some steps must run the rest, even if another call has filled the cache since. */
+function mayHaveSteps(context: TaskContext): boolean {
+  const { headers, deliveryInfo } = context.request;
+  return (
+    headers[CALL_HEADER] !== undefined || (deliveryInfo.redelivered && partsOf(context).task.options.bind === true)
+  );
 }
 
 /**

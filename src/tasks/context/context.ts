@@ -94,6 +94,7 @@ export interface TaskIdentity {
     readonly maxRetries: number | null;
     readonly defaultRetryDelay: number;
     readonly trail?: boolean;
+    readonly bind?: boolean;
     readonly job?: boolean;
     readonly pauseOnProgress?: boolean;
     readonly version?: number;

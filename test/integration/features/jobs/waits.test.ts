@@ -5,7 +5,14 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { Celeriac, circuitBreaker, TaskHandler, TimeoutError, type JobManager } from '../../../../src/index.ts';
+import {
+  Celeriac,
+  circuitBreaker,
+  TaskHandler,
+  TimeoutError,
+  type JobManager,
+  type TaskContext,
+} from '../../../../src/index.ts';
 import { SUSPEND } from '../../../../src/broker/holding/scripts.ts';
 import { WAIT } from '../../../../src/features/jobs/store/scripts.ts';
 import { runTask } from '../../../../src/testing/run-task.ts';
@@ -240,6 +247,39 @@ describe('a suspended job', () => {
     await manager.sendToJob(id, 'go', 1);
     expect(await resultOf(id)).toBe(1);
     expect(log).toEqual(['open', 'rollback', 'open', 'commit']);
+  });
+});
+
+describe('a cached task that has begun its steps', () => {
+  const cached = (middle: (task: TaskContext) => Promise<unknown>) =>
+    app.task('cached', { ...JOB, cache: { key: 'same' } }, async (task, isQuick: boolean) => {
+      await task.step('reserve', () => null);
+      if (!isQuick) await middle(task);
+      return task.step('release', () => task.request.id);
+    });
+
+  test('runs the rest after a wait, although another call has filled the cache', async () => {
+    const job = cached((task) => task.waitFor('go'));
+    await work();
+    const { id } = await job.delay(false);
+    await parked();
+    const other = await job.delay(true);
+    expect(await resultOf(other.id)).toBe(other.id);
+    expect(await resultOf((await job.delay(false)).id)).toBe(other.id);
+    await manager.sendToJob(id, 'go', 1);
+    expect(await resultOf(id)).toBe(id);
+  });
+
+  test('runs the rest after a resume, although another call has filled the cache', async () => {
+    let isBroken = true;
+    const job = cached(async () => isBroken && Promise.reject(new Error('refused')));
+    await work();
+    const { id } = await job.delay(false);
+    await expect(resultOf(id)).rejects.toThrow('refused');
+    await resultOf((await job.delay(true)).id);
+    isBroken = false;
+    const resumed = await manager.resumeJob(id);
+    expect(await resultOf(resumed)).toBe(resumed);
   });
 });
 
