@@ -83,9 +83,12 @@ export async function createJob(
   };
   const message = { ...messageOf(taskName, sendOptions), ...shownArguments(app.config, sendOptions) };
   if (!(await store.transitions.create(id, meta, message, etaMs))) {
-    // The id is already in use. The error normally carries the status of the existing job, but there may be none to
-    // read: a deleted job leaves a marker in Redis that still blocks its id. Report `unknown` then.
-    throw new JobConflictError(`job ${id} already exists`, (await reader.one(id))?.status ?? 'unknown');
+    const existing = await reader.one(id);
+    if (existing !== null) throw new JobConflictError(`job ${id} already exists`, existing.status);
+    throw new JobConflictError(
+      `job ${id} already exists as a marker, which keeps a cancelled and forgotten job from running. Use another id`,
+      'unknown',
+    );
   }
   try {
     await sender.send(id, meta, (mark) => app.sendTask(taskName, withSendMark(sendOptions, mark)));

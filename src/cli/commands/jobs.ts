@@ -181,7 +181,8 @@ function sendCommand(): Command {
           manager.sendToJob(id, name, given?.value),
         );
         print(printable(`Job ${jobId} ${isRepeated ? 'already had' : 'has received'} the value "${name}".`));
-        if (!isAwaited && !isRepeated) warn('No step waits for it now. If that is unexpected, check the name.');
+        if (!isAwaited && !isRepeated)
+          warn('No step waits for it now. If that is unexpected, check the name, and whether the wait has timed out.');
       },
     );
 }

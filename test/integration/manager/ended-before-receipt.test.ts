@@ -54,6 +54,9 @@ test('a queued job that is cancelled and forgotten neither runs nor reappears, e
     await manager.listJobs({ status: 'cancelled' });
     await manager.forgetJob(each);
     expect(await manager.findJob(each)).toBeNull();
+    await expect(manager.createJob('t.note', { args: ['x'], jobId: each })).rejects.toThrow(
+      'a cancelled and forgotten job',
+    );
   }
   await port.command('DEL', new BrokerKeys().revoked);
   await workOff();

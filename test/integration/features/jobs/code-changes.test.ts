@@ -110,18 +110,25 @@ const ROWS: readonly Row[] = [
     edit: 'add an earlier wait, or rename a past one',
     before: steps((task) => task.sleep('past', 0)),
     after: becomes(steps((task) => Promise.all([task.sleep('renamed', 3600), task.waitFor('added')]))),
-    check: (id) => waitsIn(id, 'added,renamed'),
+    check: async (id) => {
+      await waitsIn(id, 'added,renamed');
+      expect(workerLog.filter((line) => /the new step "(added|renamed)" has run/u.test(line))).toEqual([]);
+    },
   },
   {
-    edit: 'rename or remove an open `waitFor`',
+    edit: 'rename or remove an open wait',
     before: (task) => task.waitFor('old'),
-    after: becomes(go),
+    after: becomes((task) => go(task).then(() => task.waitFor('new'))),
     check: async (id) => {
       expect(await manager.sendToJob(id, 'go', true)).toMatchObject({ isAwaited: false });
       expect(await waitsOf(id)).toBe('old');
       await manager.pauseJob(id);
       await until('the pause', async () => (await manager.getJob(id)).state === 'PAUSED');
-      expect(await resultOf(await manager.resumeJob(id))).toBe(true);
+      const resumed = await manager.resumeJob(id);
+      await waitsIn(resumed, 'new');
+      await manager.sendToJob(id, 'old', 'ignored');
+      await manager.sendToJob(id, 'new', true);
+      expect(await resultOf(resumed)).toBe(true);
     },
   },
   {

@@ -5,6 +5,7 @@ import type { AnySignature } from '../../../../canvas/signature.ts';
 import type { CoreApp } from '../../../../client/app.ts';
 import { BackendError, IllegalStateError } from '../../../../errors.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
+import { describe } from '../../../../tasks/options/row.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
 import { checkValueName } from '../../store/job-values.ts';
 import { encodeResult } from '../outcomes/step-result.ts';
@@ -108,9 +109,11 @@ function checkName(name: unknown, usage: string): void {
 
 function timeoutOf(name: string, options: unknown, known: string): number | null {
   if (options === undefined) return null;
-  const { timeout = Infinity, ...unknown } = isObjectNotArray(options) ? options : { timeout: NaN };
-  if (typeof timeout !== 'number' || Number.isNaN(timeout) || Object.keys(unknown).length > 0)
+  if (!isObjectNotArray(options) || Object.keys(options).some((key) => key !== 'timeout'))
     throw new TypeError(`step "${name}" has only ${known}: { timeout: 60 }`);
+  const { timeout = Infinity } = options;
+  if (typeof timeout !== 'number' || Number.isNaN(timeout))
+    throw new TypeError(`the timeout of step "${name}" must be a number of seconds, not ${describe(timeout)}`);
   const untilMs = Math.ceil(Date.now() + Math.max(0, timeout) * 1000);
   return untilMs > MAX_TIME_MS ? null : untilMs;
 }

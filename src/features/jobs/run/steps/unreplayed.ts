@@ -26,6 +26,8 @@ export function warnOfUnreplayed(
   if (unreplayed === undefined) return;
   const added = [...started.keys()].find((name) => {
     const record = journal.stepOf(name);
+    // An open sleep or `waitFor` has done no work, and the finished step may come after it.
+    if (record?.state === 'running' && (record.kind === 'sleep' || record.kind === 'value')) return false;
     return record?.attempts === 1 && Date.parse(record.startedAt ?? '') >= sinceMs;
   });
   if (added === undefined) return;

@@ -224,6 +224,7 @@ describe('the default of waitFor', () => {
   test.each<[string, Handler]>([
     ['needs a timeout', (task) => task.waitFor('vote', { default: 1 } as never)],
     ['cannot be stored', (task) => task.waitFor('vote', { timeout: 60, default: new Set([1]) })],
+    ['must be a number of seconds, not "1"', (task) => task.waitFor('vote', { timeout: '1', default: 1 } as never)],
     ['only the option timeout', (task) => task.call('a', app.signature('a'), { timeout: 1, default: 1 } as never)],
     [
       'number the names, or give no default',
