@@ -28,3 +28,7 @@ test('waiting steps, items ahead of a cursor and priorities in wait lists of for
 test('suspended jobs, their values and the errors of steps of format 7 are read without loss', async () => {
   expect(await runCheck('data/waits.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });
+
+test('start versions, attempts of steps, timeouts and races of format 8 are read without loss', async () => {
+  expect(await runCheck('data/lifetimes.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
+});

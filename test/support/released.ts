@@ -21,7 +21,16 @@ const root = join(import.meta.dirname, '..', '..');
 const run = promisify(execFile);
 
 /** The commits that count as released, the oldest first. */
-export const RELEASES = ['b8a4c1d', '04f51eb', 'a1af68a', 'cd553b5', 'a89ae09', 'ffc54dd', 'b2a4dc2'] as const;
+export const RELEASES = [
+  'b8a4c1d',
+  '04f51eb',
+  'a1af68a',
+  'cd553b5',
+  'a89ae09',
+  'ffc54dd',
+  'b2a4dc2',
+  'd65e2d8',
+] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
 export const CHECKED_RELEASES = RELEASES.slice(isReleaseRun ? 0 : -2);
