@@ -1,8 +1,9 @@
 import { expect, test } from '@jest/globals';
 import { runCheck } from '../support/released-check.ts';
+import { CHECKED_RELEASES } from '../support/released.ts';
 
-test('results, messages, jobs and schedules that a release stored are read without loss', async () => {
-  expect(await runCheck('data/check.mjs')).toMatch(/^([1-9]\d+) of \1 items opened whole$/);
+test.each(CHECKED_RELEASES)('results, messages, jobs and schedules of %s are read without loss', async (commit) => {
+  expect(await runCheck('data/check.mjs', [commit])).toMatch(/^([1-9]\d+) of \1 items opened whole$/);
 });
 
 test('limits, unique keys, debounced tasks and exports of format 2 are read without loss', async () => {

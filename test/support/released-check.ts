@@ -10,9 +10,9 @@ const root = join(import.meta.dirname, '..', '..');
  * @returns the last line of output, which counts the checked items
  * @throws an error that lists the failed items
  */
-export async function runCheck(check: string): Promise<string> {
+export async function runCheck(check: string, releases: readonly string[] = CHECKED_RELEASES): Promise<string> {
   const args = [join(root, 'test', 'compat', check), root];
-  const env = { ...process.env, COMPAT_RELEASES: CHECKED_RELEASES.join(',') };
+  const env = { ...process.env, COMPAT_RELEASES: releases.join(',') };
   const { stdout } = await promisify(execFile)(process.execPath, args, { env, maxBuffer: 2 ** 26 }).catch(
     (error: unknown) => {
       const { stdout: out, stderr } = error as { stdout: string; stderr: string };
