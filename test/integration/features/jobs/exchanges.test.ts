@@ -199,7 +199,8 @@ test("a job that is delivered again records each step's start before it calls th
   await redis.command('LPUSH', 'celery', markRedelivered(String(await redis.command('RPOP', 'celery'))));
   await start((task) => task.step('a', () => 1));
   await reaches('completed');
-  expect(sent.filter((name) => name === 'progress')).toEqual(progressCalls(2));
+  // The further call reads the job's start version.
+  expect(sent.filter((name) => name === 'progress')).toEqual(['progress', ...progressCalls(2)]);
 });
 
 test('a step stays a part of its item if the record of its start is lost', async () => {
