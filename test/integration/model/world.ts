@@ -21,6 +21,7 @@ import {
   type Setup,
 } from './model.ts';
 import { Relay } from './relay.ts';
+import { checkRevokedJobs } from './revoked-jobs.ts';
 import { watchRetries } from './retries.ts';
 import { admissionKeys } from '../../../src/features/admission/keys.ts';
 
@@ -197,7 +198,8 @@ export class World {
     };
   }
 
-  leakedKeys(activities: readonly Activity[], workers: 'stopped' | 'running'): Promise<string[]> {
+  async leakedKeys(activities: readonly Activity[], workers: 'stopped' | 'running'): Promise<string[]> {
+    await checkRevokedJobs(this.#app);
     return leakedKeys(this.#redis, activities, workers);
   }
 
