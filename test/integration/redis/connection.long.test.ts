@@ -292,10 +292,11 @@ describe('connection loss', () => {
     const cutting = (async () => {
       for (; cuts < 8; cuts += 1) await proxy.lose('command', isLarge);
     })();
-    // Cut idle connections too.
-    port.on('lost', () => setTimeout(() => proxy.cutAll(), 300));
+    // Cut idle connections too, however long the reconnect takes.
+    const timer = setInterval(() => proxy.cutAll(), 200);
     const set = port.command('SET', 'k', 'x'.repeat(600_000));
-    await cutting;
+    await Promise.race([cutting, set]).finally(() => clearInterval(timer));
+    expect(cuts).toBe(8);
     expect(await set).toBe('OK');
   });
 
