@@ -136,24 +136,29 @@ describe('a replay', () => {
         await (n < 0 ? task.step(`cycle ${n}`, () => n) : task.waitFor(`cycle ${n}`));
       }
     });
-    const commands = async (): Promise<number> =>
-      Number(/total_commands_processed:(\d+)/u.exec(String(await api.app.broker.command('INFO', 'stats')))?.[1]);
+    /** Counts only the commands that name the job, because a slow wake also spans the worker's periodic ones. */
     async function costOfWake(cycles: number): Promise<number> {
       const id = await manager.createJob('job', { args: [cycles] });
-      const suspended = (n: number) =>
-        until('the suspension', () => lines.some((line) => line.includes(id) && line.includes(`"cycle ${n}"`)));
-      await suspended(0);
-      const costs = [];
-      for (let n = 0; n < 8; n += 1) {
-        const before = await commands();
+      const hasSuspended = (n: number) => lines.some((line) => line.includes(id) && line.includes(`"cycle ${n}"`));
+      await until('the first suspension', () => hasSuspended(0), 200_000);
+      const monitor = await new Redis(api.app.config.brokerUrl as string, { lazyConnect: true }).monitor();
+      onCleanup(() => monitor.disconnect());
+      let [count, hasEnded] = [0, false];
+      monitor.on('monitor', (_time, words: string[]) => {
+        count += Number(words.some((word) => word.includes(id)));
+        hasEnded ||= words.includes('the end');
+      });
+      for (let n = 0; n < 4; n += 1) {
         await manager.sendToJob(id, `cycle ${n}`, n);
-        await suspended(n + 1);
-        costs.push((await commands()) - before);
+        await until('the suspension', () => hasSuspended(n + 1));
       }
-      // The worker's own periodic commands fall into some of the wakes.
-      return Math.min(...costs);
+      await api.app.broker.command('ECHO', 'the end');
+      await until('the last command', () => hasEnded);
+      monitor.disconnect();
+      return count;
     }
     const short = await costOfWake(100);
+    expect(short).toBeGreaterThan(0);
     expect(await costOfWake(3000)).toBeLessThan(1.2 * short);
   });
 
