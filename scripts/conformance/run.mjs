@@ -21,7 +21,7 @@ export const PYTHON =
  * }} request `parts`: lists of files or tests, one per pytest process. `others`: concurrent work that must finish
  *   before the retry. `newBackend`: creates a result backend for a run. The baselines were recorded with results in
  *   Redis, so a Python worker then runs the same tests at the same time, as the control
- * @returns {Promise<{ tally: import('../test/tally.mjs').Tally, unsteady: import('../test/second-try.mjs').Unsteady[] }>}
+ * @returns {Promise<{ tally: import('../test/tally.mjs').Tally, unsteady: import('../test/second-try.mjs').Failure[] }>}
  */
 export async function runConformance({ python, parts, more = [], worker = CELERIAC, others, newBackend }) {
   const version = python.versions.celery ?? '';

@@ -26,7 +26,7 @@ import { describeSlowest, needsServers } from './files.mjs';
 import { celeriesOf } from './imports.mjs';
 import { runJest } from './jest-run.mjs';
 import { FILES_AT_ONCE, MAX_FILES_AT_ONCE } from './pacing.mjs';
-import { describeUnsteady, tallyOfUnsteady, tryAgain } from './second-try.mjs';
+import { describeFailed, describeUnsteady, tallyOfUnsteady, tryAgain } from './second-try.mjs';
 import { selectFiles } from './select.mjs';
 import { shardOf } from './shards.mjs';
 import { runStaticChecks } from './static-checks.mjs';
@@ -136,8 +136,8 @@ async function runSuites() {
     : { tally: NOTHING, unsteady: [] };
   const results = await running;
 
-  tallies.push(await checking);
-  const { tally, unsteady } = await tryAgain(results, async (file) => {
+  const checked = await checking;
+  const { tally, unsteady, failed } = await tryAgain(results, async (file) => {
     const name = relative(inRoot(), file);
     log.step('test', `again, alone: ${name}`);
     try {
@@ -152,8 +152,11 @@ async function runSuites() {
   // Flags may select fewer tests of a file, and a release runs more. Either would distort its duration.
   if (flags.length === 0 && !request.release) writeDurations(results);
   const allUnsteady = [...celerys.unsteady, ...unsteady];
-  for (const line of describeUnsteady(allUnsteady)) log.plain(line);
-  return sum([...tallies, celerys.tally, tally, tallyOfUnsteady(allUnsteady)]);
+  for (const line of [...describeUnsteady(allUnsteady), ...describeFailed(failed)]) log.plain(line);
+  if (checked.failed > 0) log.plain('FAILED  static checks. `npm test -- static` repeats them.');
+  if (celerys.tally.failed > 0)
+    log.plain("FAILED  tests of Celery's own suite. See the lines that start with [conform].");
+  return sum([...tallies, checked, celerys.tally, tally, tallyOfUnsteady(allUnsteady)]);
 }
 
 /**

@@ -21,6 +21,11 @@ export interface Tally {
   skipped: number;
 }
 
+interface Failure {
+  file: string;
+  failure: string;
+}
+
 export interface FileResult {
   tally: Tally;
   failure?: string;
@@ -180,9 +185,10 @@ interface Modules {
     tryAgain: (
       results: ReadonlyMap<string, FileResult>,
       runAlone: (file: string) => Promise<FileResult | undefined>,
-    ) => Promise<{ tally: Tally; unsteady: { file: string; failure: string }[] }>;
-    tallyOfUnsteady: (unsteady: readonly { file: string; failure: string }[]) => Tally;
-    describeUnsteady: (unsteady: readonly { file: string; failure: string }[]) => string[];
+    ) => Promise<{ tally: Tally; unsteady: Failure[]; failed: Failure[] }>;
+    tallyOfUnsteady: (unsteady: readonly Failure[]) => Tally;
+    describeUnsteady: (unsteady: readonly Failure[]) => string[];
+    describeFailed: (failed: readonly Failure[]) => string[];
   };
   'conformance/parts': {
     cut: (baseline: readonly ConformanceResult[], count: number) => string[][];

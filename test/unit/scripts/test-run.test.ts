@@ -6,7 +6,7 @@ const { readArguments } = await script('test/arguments');
 const { closingLine, isGood, progressLine, sum, tallyOfFile } = await script('test/tally');
 const { describeSlowest, RELEASE_ONLY, speedOf, testFilesOf } = await script('test/files');
 const { readJournal } = await script('test/journal');
-const { describeUnsteady, tallyOfUnsteady, tryAgain } = await script('test/second-try');
+const { describeFailed, describeUnsteady, tallyOfUnsteady, tryAgain } = await script('test/second-try');
 const { default: SlowestFirst, estimateWallTime, readDurations } = await script('test/durations');
 const { shardOf } = await script('test/shards');
 const { readNodeName } = await script('quickstart/worker-process');
@@ -204,11 +204,16 @@ describe('retrying failed test files', () => {
     expect(outcome).toEqual({
       tally: tally(8, 2, 1),
       unsteady: [{ file: 'chance.long.test.ts', failure: 'timed out' }],
+      failed: [{ file: 'broken.long.test.ts', failure: 'is not a function' }],
     });
   });
   test('is not done for files of the quick test suite', async () => {
     const quick = new Map([['race.test.ts', { tally: tally(2, 1), failure: 'timed out' }]]);
-    expect(await tryAgain(quick, async () => ({ tally: tally(3, 0) }))).toEqual({ tally: tally(2, 1), unsteady: [] });
+    expect(await tryAgain(quick, async () => ({ tally: tally(3, 0) }))).toEqual({
+      tally: tally(2, 1),
+      unsteady: [],
+      failed: [{ file: 'race.test.ts', failure: 'timed out' }],
+    });
   });
   test('tolerates two flaky files, but a third fails the run', () => {
     const unsteady = ['a', 'b', 'c'].map((file) => ({ file, failure: 'timed out' }));
@@ -217,7 +222,22 @@ describe('retrying failed test files', () => {
     expect(describeUnsteady(unsteady)[0]).toContain('The run fails');
   });
   test('keeps the first result if the retry produces none', async () => {
-    expect(await tryAgain(first, async () => undefined)).toEqual({ tally: tally(6, 4, 1), unsteady: [] });
+    expect(await tryAgain(first, async () => undefined)).toEqual({
+      tally: tally(6, 4, 1),
+      unsteady: [],
+      failed: [
+        { file: 'chance.long.test.ts', failure: 'timed out' },
+        { file: 'broken.long.test.ts', failure: 'is not a function' },
+      ],
+    });
+  });
+  test('lists the files that have failed for good, each with its failure', () => {
+    expect(describeFailed([])).toEqual([]);
+    const [title, ...lines] = describeFailed([
+      { file: `${process.cwd()}/test/unit/a.test.ts`, failure: 'it works\nError: no' },
+    ]);
+    expect(title).toMatch(/^FAILED /);
+    expect(lines.map((line) => line.trim())).toEqual(['test/unit/a.test.ts', 'it works', 'Error: no']);
   });
   test('prints a report only if some file was flaky', () => {
     expect(describeUnsteady([])).toEqual([]);
