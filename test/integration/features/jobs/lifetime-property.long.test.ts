@@ -48,9 +48,9 @@ function randomPart(random: Random, depth: number): Part {
 test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (seed ${seed})`, async () => {
   const url = server.freshDb();
   const lines: string[] = [];
-  const newApp = (): Celeriac => {
+  const newApp = (log = lines): Celeriac => {
     const created = new Celeriac('lifetime', { brokerUrl: url, resultBackend: url, ...LIFETIMES });
-    created.configure({ logger: keepingLogger(lines) });
+    created.configure({ logger: keepingLogger(log) });
     return autoClose(created);
   };
   const app = newApp();
@@ -117,11 +117,12 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
     return worker;
   };
   /** A worker closes its app when it stops. */
-  const workAlone = (queue: string) => {
-    const own = newApp();
+  const workAlone = (queue: string, log = lines) => {
+    const own = newApp(log);
     own.task(queue, JOB, (task, name: string, program: Program) => handler(task, name, program));
     return work([queue], own);
   };
+  const stoppedLines: string[] = [];
   const random = seededRandom(seed);
   const programs = FORMS.map((form): Program => ({
     form,
@@ -155,7 +156,7 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
 
   async function play({ hold, seconds, queue, job, jobs, release, isBlocked }: (typeof groups)[number]): Promise<void> {
     const forAll = (act: (id: string) => Promise<unknown>) => Promise.all(jobs.map(({ id }) => act(id)));
-    const own = hold === 'stopped-workers' ? await workAlone(queue) : undefined;
+    const own = hold === 'stopped-workers' ? await workAlone(queue, stoppedLines) : undefined;
     for (const { id, program } of jobs) {
       const signature = job.s(id, program).set({ taskId: id });
       if (program.form === 'chord') await chord([sibling.s(), signature], last.s(id)).applyAsync();
@@ -166,7 +167,10 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
         (await manager.findJob(id))?.waiting?.steps.some(({ name }) => name === 'go'),
       ),
     );
-    await own?.stop();
+    if (own !== undefined) {
+      lines.push(...stoppedLines.splice(0));
+      await own.stop();
+    }
     if (hold === 'paused-queue') await app.control.pauseQueue(queue);
     if (hold === 'limit') await forAll(() => job.delay('', null)).then(() => until('the limit', isBlocked));
     if (hold === 'pause') {
@@ -198,6 +202,8 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
     for (const { id, program } of jobs)
       expect({ hold, program, ...seen(id) }).toEqual({ hold, program, ...seen(`wait-1-${program.form}`) });
   }
+  // A stop may interrupt a turn of the upkeep, which the worker notes at the level DEBUG.
+  lines.push(...stoppedLines.filter((line) => !line.startsWith('DEBUG')));
   expect(lines.filter((line) => /is gone|are gone|could not be/u.test(line))).toEqual([]);
   const remaining = async () =>
     ((await app.broker.command('KEYS', '*')) as string[]).filter((key) =>
