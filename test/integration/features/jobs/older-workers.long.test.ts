@@ -1,6 +1,6 @@
 /** A job that has started under a higher `version` meets a worker with older code, as in a rolling deploy or a rollback. */
 import { beforeEach, expect, test } from '@jest/globals';
-import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
+import { Celeriac, chord, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { until } from '../../../support/until.ts';
@@ -37,6 +37,7 @@ async function deploy(version: 1 | 2, rest: Rest, options = {}) {
     await rest(task);
     return version;
   });
+  app.task('echo', (value: unknown) => value);
   const worker = testWorker(app, { nodename: `v${version}@h`, concurrency: 10 });
   await worker.start();
   const warning = () =>
@@ -59,6 +60,20 @@ test.each<[string, object]>([
   await old.warning();
   await deploy(2, go, options);
   expect([await resultOf(id), payments]).toEqual([2, [id]]);
+});
+
+test('a chord goes on once its job has found a worker of its version', async () => {
+  const { worker } = await deploy(2, go);
+  const header = [client.signature('echo', { args: ['sibling'] }), client.signature('pay').set({ taskId: 'job' })];
+  const body = await chord(header, client.signature('echo')).applyAsync();
+  await until('the job', () => manager.findJob('job'));
+  await suspension('job');
+  await worker.stop();
+  const old = await deploy(1, go);
+  await manager.sendToJob('job', 'go', true);
+  await old.warning();
+  await deploy(2, go);
+  expect([await resultOf(body.id), payments]).toEqual([['sibling', 2], ['job']]);
 });
 
 test('a retry waits for a worker of its version', async () => {

@@ -28,12 +28,14 @@ import { testWorker } from '../../../support/worker.ts';
 const server = useRedis();
 const CLI = join(import.meta.dirname, '../../../../dist/cli/main.js');
 const JOB = { bind: true, job: true } as const;
+let url: string;
 let api: JobApi;
 let app: Celeriac;
 let manager: JobManager;
 
 beforeEach(async () => {
-  api = await startJobApi(server.freshDb());
+  url = server.freshDb();
+  api = await startJobApi(url);
   ({ app, manager } = api);
 });
 
@@ -154,7 +156,6 @@ describe('a suspended job', () => {
       steps: [{ ...step, retry_at: waiting?.until }],
       waiting: { steps: [{ name: 'mail', kind: 'sleep', is_retry: true }] },
     });
-    const url = app.config.brokerUrl as string;
     const shown = await promisify(execFile)(process.execPath, [
       CLI,
       '-b',
@@ -251,8 +252,8 @@ describe('a suspended job', () => {
 });
 
 describe('a cached task that has begun its steps', () => {
-  const cached = (middle: (task: TaskContext) => Promise<unknown>) =>
-    app.task('cached', { ...JOB, cache: { key: 'same' } }, async (task, isQuick: boolean) => {
+  const cached = (middle: (task: TaskContext) => Promise<unknown>, owner = app) =>
+    owner.task('cached', { ...JOB, cache: { key: 'same' } }, async (task, isQuick: boolean) => {
       await task.step('reserve', () => null);
       if (!isQuick) await middle(task);
       return task.step('release', () => task.request.id);
@@ -267,6 +268,36 @@ describe('a cached task that has begun its steps', () => {
     expect(await resultOf(other.id)).toBe(other.id);
     expect(await resultOf((await job.delay(false)).id)).toBe(other.id);
     await manager.sendToJob(id, 'go', 1);
+    expect(await resultOf(id)).toBe(id);
+  });
+
+  test('runs the rest after a retry, although another call has filled the cache', async () => {
+    const job = cached(async (task) => task.request.retries === 0 && task.retry({ countdown: 3600 }));
+    await work();
+    const { id } = await job.delay(false);
+    await parked();
+    await resultOf((await job.delay(true)).id);
+    await app.control.reschedule(id, { countdown: 0 });
+    expect(await resultOf(id)).toBe(id);
+  });
+
+  test('runs the rest after a redelivery, although another call has filled the cache', async () => {
+    const isHanging = deferred<null>();
+    const hang = ({ signal }: TaskContext) =>
+      new Promise((_, reject) => {
+        signal.addEventListener('abort', () => reject(signal.reason as Error));
+        isHanging.resolve(null);
+      });
+    const first = autoClose(new Celeriac('jobs', { brokerUrl: url, resultBackend: url }));
+    cached(hang, first);
+    const worker = testWorker(first, { concurrency: 2 });
+    await worker.start();
+    const job = cached(async () => null);
+    const { id } = await job.delay(false);
+    await isHanging.promise;
+    await resultOf((await job.delay(true)).id);
+    await worker.stop('cold');
+    await work();
     expect(await resultOf(id)).toBe(id);
   });
 
