@@ -315,6 +315,25 @@ describe('a cached task that has begun its steps', () => {
 });
 
 describe('a value', () => {
+  test('is refused by a failed job, and accepted under the same id once that is resumed', async () => {
+    let isBroken = true;
+    const job = app.task('job', JOB, async (task) => {
+      await task.step('check', () => isBroken && Promise.reject(new Error('refused')));
+      return task.waitFor('approval');
+    });
+    await work();
+    const { id } = await job.delay();
+    await until('the failure', async () => (await manager.getJob(id)).status === 'failed');
+    await expect(manager.sendToJob(id, 'approval', 'yes')).rejects.toMatchObject({
+      name: 'JobConflictError',
+      status: 'failed',
+    });
+    isBroken = false;
+    const resumed = await manager.resumeJob(id);
+    expect(await manager.sendToJob(id, 'approval', 'yes')).toMatchObject({ jobId: resumed });
+    expect(await resultOf(resumed)).toBe('yes');
+  });
+
   test('may come early, and only the first one counts', async () => {
     const { id } = await approval().delay();
     expect(await manager.sendToJob(id, 'approval', true)).toMatchObject({ isAwaited: false, isRepeated: false });
