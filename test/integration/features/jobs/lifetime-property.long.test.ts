@@ -203,7 +203,7 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
       expect({ hold, program, ...seen(id) }).toEqual({ hold, program, ...seen(`wait-1-${program.form}`) });
   }
   // A stop may interrupt a turn of the upkeep, which the worker notes at the level DEBUG.
-  lines.push(...stoppedLines.filter((line) => !line.startsWith('DEBUG')));
+  lines.push(...stoppedLines.filter((line) => !/^DEBUG .* could not be checked$/u.test(line)));
   expect(lines.filter((line) => /is gone|are gone|could not be/u.test(line))).toEqual([]);
   const remaining = async () =>
     ((await app.broker.command('KEYS', '*')) as string[]).filter((key) =>
