@@ -45,7 +45,7 @@ const rooms = {
     'request', 'reporting', 'pool', 'canvas', 'settling', 'gates', 'consumer', 'metrics', 'peers', 'control', 'probes',
   ],
   features: ['continuation', 'jobs', 'admission', 'history', 'batches'],
-  'features/jobs': ['store', 'run', 'worker'],
+  'features/jobs': ['store', 'upkeep', 'run', 'worker'],
   'features/jobs/run': ['tree', 'lists', 'journal', 'outcomes', 'waits', 'steps'],
   'worker/pool': ['base', 'loop', 'wire', 'child', 'parent'],
   operations: ['base', 'state', 'workflow', 'health', 'why', 'waiting', 'queues', 'rerun', 'history'],

@@ -7,8 +7,8 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { openJobStore } from '../../src/features/jobs/store/open-store.ts';
-import { serveUnattended } from '../../src/features/jobs/store/unattended.ts';
-import { Upkeep } from '../../src/features/jobs/store/upkeep.ts';
+import { serveUnattended } from '../../src/features/jobs/upkeep/unattended.ts';
+import { Upkeep } from '../../src/features/jobs/upkeep/upkeep.ts';
 import { Celeriac, startWorker } from '../../src/index.ts';
 import { log } from '../bootstrap/log.mjs';
 import { startServer } from './server.mjs';

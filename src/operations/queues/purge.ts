@@ -13,7 +13,7 @@ import { HistoryKeys } from '../../features/history/keys.ts';
 import { MAX_PURGED_IDS, recordPurged } from '../../features/history/purged-tasks.ts';
 import type { IdleJobPorts } from '../../features/jobs/store/ending.ts';
 import { jobKeysAt } from '../../features/jobs/store/keys.ts';
-import { failLostJob, needsMessage } from '../../features/jobs/store/lost-jobs.ts';
+import { failLostJob, needsMessage } from '../../features/jobs/upkeep/lost-jobs.ts';
 import { readStatus } from '../../features/jobs/store/status.ts';
 import { JobStore } from '../../features/jobs/store/store.ts';
 import { CHILD_MARK, isChildId } from '../../protocol/child-ids.ts';

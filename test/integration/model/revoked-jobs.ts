@@ -5,7 +5,7 @@
 import { openJobStore } from '../../../src/features/jobs/store/open-store.ts';
 import { FIELD } from '../../../src/features/jobs/store/record.ts';
 import type { JobStore } from '../../../src/features/jobs/store/store.ts';
-import { Upkeep } from '../../../src/features/jobs/store/upkeep.ts';
+import { Upkeep } from '../../../src/features/jobs/upkeep/upkeep.ts';
 import type { Celeriac } from '../../../src/index.ts';
 
 /**

@@ -13,7 +13,7 @@
  *   celeriac:job-results:<id>  Hash with item results and steps (journal-fields.ts). Expires with the checkpoint.
  *   celeriac:jobs:*      The index: sorted sets, scored by creation time (manager/list.ts).
  *
- * From a job's start to its end, only its log and its older meta expire (lifetime.ts).
+ * From a job's start to its end, only its log and its older meta expire (../upkeep/lifetime.ts).
  */
 import { isGiven, type Config } from '../../../config/config.ts';
 import { inHashSlotOf } from '../../../redis/base/hash-tag.ts';
@@ -129,7 +129,7 @@ export class JobKeys {
    * - `has-tasks`: marker that the per-task sets are complete. Older releases do not write those sets.
    * - `scanned`: marker that a list has recently completed one set of waits.
    * - `pruned`: marker that a worker has recently removed expired jobs.
-   * - `kept`: set of the jobs whose keys do not expire, scored by the time of their last check (lifetime.ts).
+   * - `kept`: set of the jobs whose keys do not expire, scored by the time of their last check (../upkeep/lifetime.ts).
    * - `results-kept`: unused, but part of the released declarations.
    */
   index(by: 'all' | 'stopping' | 'has-tasks' | 'pruned' | 'kept' | 'results-kept'): string;
@@ -139,7 +139,7 @@ export class JobKeys {
   }
 
   /**
-   * Expiring keys of upkeep.ts: markers of a recent `turn` and search at one broker, the sets of jobs that are `unseen` there
+   * Expiring keys of the upkeep: markers of a recent `turn` and search at one broker, the sets of jobs that are `unseen` there
    * or that another app has `passed` to it, and markers that the unfinished or failed jobs were `adopted`.
    */
   upkeep(name: 'turn' | 'searched' | 'unseen' | 'passed' | 'adopted', of: string): string {

@@ -7,7 +7,7 @@ import { loads } from '../../../../protocol/serializers/json.ts';
 import { setOwn } from '../../../../protocol/values/own-property.ts';
 import { withoutAutoretry } from '../../../../tasks/retry.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
-import { encodeData } from '../../store/result-data.ts';
+import { encodeData } from './result-data.ts';
 
 /** Default limit for the total size of the item results, which are eventually read as a single task result. */
 const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;

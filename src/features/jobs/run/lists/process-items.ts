@@ -8,7 +8,7 @@
  */
 import { IllegalStateError } from '../../../../errors.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
-import { warnOfLosses } from '../../store/result-data.ts';
+import { warnOfLosses } from './result-data.ts';
 import { DoneItems, markBatch } from './done-items.ts';
 import { ItemResults, resultsInOrder, type CollectOptions } from './item-results.ts';
 import { ItemLoop, type LoopPorts } from './item-loop.ts';

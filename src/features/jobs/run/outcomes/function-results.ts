@@ -7,7 +7,7 @@ import { isLaterAttempt } from '../../../../protocol/origin.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { withoutAutoretry } from '../../../../tasks/retry.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
-import { warnOfLosses } from '../../store/result-data.ts';
+import { warnOfLosses } from '../lists/result-data.ts';
 import type { Journal } from '../journal/journal.ts';
 import { isOfAttempt } from './step-failures.ts';
 import { encodeResult } from './step-result.ts';

@@ -2,7 +2,7 @@
 import { EncodeError } from '../../../../errors.ts';
 import { loads } from '../../../../protocol/serializers/json.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
-import { encodeData } from '../../store/result-data.ts';
+import { encodeData } from '../lists/result-data.ts';
 
 const MAX_RESULT_MIB = 8;
 

@@ -12,8 +12,8 @@ import type { Logger } from '../../../log.ts';
 import { waitsOf } from '../../../protocol/waits.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { periodic } from '../../../util/async/periodic.ts';
-import { fieldsWithEndedCalls } from './ended-calls.ts';
-import { hasSteps, statesWhileWaiting } from './ended-waits.ts';
+import { fieldsWithEndedCalls } from '../store/ended-calls.ts';
+import { hasSteps, statesWhileWaiting } from '../store/ended-waits.ts';
 import { turnSeconds } from './upkeep.ts';
 
 interface Ports {

@@ -15,13 +15,13 @@ import type { Logger } from '../../../log.ts';
 import { toWireException } from '../../../protocol/exceptions.ts';
 import { FAILURE } from '../../../protocol/states.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
-import { CANCELLED, closeJob, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from './ending.ts';
+import { CANCELLED, closeJob, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from '../store/ending.ts';
 import type { KeptJob, KeptJobs } from './lifetime.ts';
-import { Members } from './members.ts';
-import { FIELD, type MessageRecord } from './record.ts';
-import { continuedJobs, ownerOf } from './resume-links.ts';
-import { readStatus } from './status.ts';
-import { nowIso, type StoredJob } from './store.ts';
+import { Members } from '../store/members.ts';
+import { FIELD, type MessageRecord } from '../store/record.ts';
+import { continuedJobs, ownerOf } from '../store/resume-links.ts';
+import { readStatus } from '../store/status.ts';
+import { nowIso, type StoredJob } from '../store/store.ts';
 
 export interface LostJobsPorts extends IdleJobPorts {
   readonly broker: RedisPort;

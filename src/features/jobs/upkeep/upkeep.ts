@@ -7,13 +7,13 @@ import type { Config } from '../../../config/config.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
-import { lastSuccessor } from './current-job.ts';
-import { VALUE_COUNT } from './journal-fields.ts';
+import { lastSuccessor } from '../store/current-job.ts';
+import { VALUE_COUNT } from '../store/journal-fields.ts';
 import { KeptJobs, type KeptJob } from './lifetime.ts';
 import { LostJobs, needsMessage, type LostJobsPorts } from './lost-jobs.ts';
 import { Renewals } from './renewals.ts';
-import type { JobStatus } from './status.ts';
-import { parseTimestamp } from './store.ts';
+import type { JobStatus } from '../store/status.ts';
+import { parseTimestamp } from '../store/store.ts';
 
 const MAX_TURN_SECONDS = 60;
 const MIN_TURN_SECONDS = 0.25;
