@@ -24,6 +24,7 @@ const JOB = { bind: true, job: true } as const;
 const server = useRedis();
 const workerLog: string[] = [];
 const ids = new Map<Row, string>();
+const listedItems: string[] = [];
 let url: string;
 let client: Celeriac;
 let manager: JobManager;
@@ -56,6 +57,17 @@ const call =
   (name: string, text: string): Handler =>
   (task) =>
     task.call(name, echo(text));
+/** Its second item waits for `go`. */
+const list =
+  (name: string): Handler =>
+  (task) =>
+    task.step(name, () =>
+      task.processWithCheckpoints([1, 2], (item) => (item === 1 ? listedItems.push(name) : go(task)), { every: 1 }),
+    );
+const payment =
+  (timeout: number): Handler =>
+  (task) =>
+    task.waitFor('payment', { timeout }).catch(() => 'expired');
 const becomes =
   (handler: Handler, options = {}): Row['after'] =>
   (app, name) =>
@@ -107,6 +119,15 @@ const ROWS: readonly Row[] = [
     check: returns(['old', 'new', 'old', 'new', 'skipped']),
   },
   {
+    edit: 'rename the step around an unfinished list',
+    before: list('old'),
+    after: becomes(list('new')),
+    check: async (id) => {
+      await expect(resultOf(id)).rejects.toThrow('"go"');
+      expect(listedItems).toEqual(['old', 'new']);
+    },
+  },
+  {
     edit: 'add an earlier wait, or rename a past one',
     before: steps((task) => task.sleep('past', 0)),
     after: becomes(steps((task) => Promise.all([task.sleep('renamed', 3600), task.waitFor('added')]))),
@@ -136,6 +157,26 @@ const ROWS: readonly Row[] = [
     before: (task) => Promise.all([go(task), task.sleep('a', 3600), task.waitFor('b', { timeout: 3600 })]),
     after: becomes((task) => Promise.all([go(task), task.sleep('a', 0), task.waitFor('b', { timeout: 0.001 })])),
     check: (id) => waitsIn(id, 'a,b'),
+  },
+  {
+    edit: 'replace a race of `waitFor` and `sleep` with a `timeout` and `default`',
+    before: steps((task) => Promise.race([task.waitFor('approval'), task.sleep('deadline', 0)])),
+    after: becomes(steps((task) => task.waitFor('approval', { timeout: 0.001, default: 'expired' }))),
+    check: async (id) => {
+      await waitsIn(id, 'approval');
+      await manager.sendToJob(id, 'approval', 'late');
+      expect(await resultOf(id)).toEqual(['late']);
+    },
+  },
+  {
+    edit: 'remove the step around a caught timeout',
+    before: steps((task) => task.step('outer', () => payment(0.001)(task))),
+    after: becomes(steps(payment(3600))),
+    check: async (id) => {
+      await waitsIn(id, 'payment');
+      await manager.sendToJob(id, 'payment', 'late');
+      expect(await resultOf(id)).toEqual(['late']);
+    },
   },
   {
     edit: 'change the task or arguments of a call',
