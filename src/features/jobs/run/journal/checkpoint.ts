@@ -1,6 +1,7 @@
 /**
  * A checkpoint stores the progress of a long task, so that its next run or a resumed job can continue from there. The
- * key and format match those of existing Python job managers (features/jobs/store/checkpoint-format.ts). By default it is kept for 24 hours.
+ * key and format match those of existing Python job managers (features/jobs/store/checkpoint-format.ts).
+ * A plain task keeps it for 24 hours by default, and a job for as long as it can go on.
  */
 import { type KeyValue } from '../../../../backend/key-value.ts';
 import { ANY_CALL } from '../../../../backend/progress.ts';
