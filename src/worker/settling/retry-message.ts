@@ -23,7 +23,7 @@ import type { ReceivedEventHeaders } from '../reporting/task-events.ts';
 import { CALL_HEADER, nextAttempt } from '../../protocol/origin.ts';
 import { verbatimArguments } from '../../protocol/forwarding.ts';
 import { keepVerbatim } from '../../protocol/serializers/verbatim.ts';
-import { waitsOf } from '../../protocol/waits.ts';
+import { openWaitsOf } from '../../protocol/waits.ts';
 
 /** @returns the headers of the next attempt that a `task-received` event needs. */
 export async function sendRetry(
@@ -59,7 +59,7 @@ export async function sendRetry(
     kwargs,
     countdown: plan.countdownSeconds,
     eta: plan.eta,
-    expires: options.expires ?? expiresHeader(request) ?? waitsOf(envelope)?.expires ?? null,
+    expires: options.expires ?? expiresHeader(request) ?? openWaitsOf(request)?.expires ?? null,
     retries: next.retries,
     groupId: headers.group,
     groupIndex: headers.groupIndex,
