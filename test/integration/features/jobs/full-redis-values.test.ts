@@ -1,0 +1,63 @@
+/** The task `celeriac.send_to_job`, with which Python sends a value, while Redis is at `maxmemory`. */
+import { expect, test } from '@jest/globals';
+import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
+import { Celeriac, JobManager } from '../../../../src/index.ts';
+import { testPort } from '../../../support/channel.ts';
+import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
+import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { until } from '../../../support/until.ts';
+import { testWorker } from '../../../support/worker.ts';
+
+const [broker, results] = [useRedis(), useRedis()];
+const keys = new BrokerKeys();
+
+async function waitingJob(brokerUrl: string, resultBackend: string) {
+  const open = (): Celeriac => {
+    const app = autoClose(new Celeriac('values', { brokerUrl, resultBackend }));
+    app.configure({ logger: keepingLogger([]) });
+    app.task('refund', { bind: true, job: true }, (task) => task.waitFor('approval'));
+    return app;
+  };
+  const [app, worker] = [open(), testWorker(open())];
+  const manager = autoClose(new JobManager(app));
+  await worker.start();
+  const id = await manager.createJob('refund');
+  const [queues, backend] = [testPort(brokerUrl), testPort(resultBackend)];
+  const parked = (count: number): Promise<void> =>
+    until(`${count} parked`, async () => (await queues.command('ZCARD', keys.parked('celery'))) === count);
+  await parked(1);
+  const limit = (bytes: number): Promise<unknown> => backend.command('CONFIG', 'SET', 'maxmemory', bytes);
+  onCleanup(() => limit(0));
+  const approve = (options = {}) => app.sendTask('celeriac.send_to_job', { args: [id, 'approval', true], ...options });
+  return { app, job: app.asyncResult(id), queues, parked, limit, approve };
+}
+
+test('a value reaches its job once a full result server has room again', async () => {
+  const { job, parked, limit, approve } = await waitingJob(broker.freshDb(), results.freshDb());
+  await limit(1);
+  await approve();
+  await parked(2);
+  await limit(0);
+  expect(await job.get({ timeout: 60 })).toBe(true);
+});
+
+test('a value is not given up while the result server is full, however often it was tried', async () => {
+  const { queues, parked, limit, approve } = await waitingJob(broker.freshDb(), results.freshDb());
+  await limit(1);
+  const sending = await approve({ retries: 125 });
+  await parked(2);
+  await limit(0);
+  await until('its state', async () => (await sending.state()) === 'RETRY');
+  expect(((await queues.command('HVALS', keys.unacked)) as string[]).join()).toMatch(/"retries": ?125/u);
+});
+
+test('a value that was queued before the only server became full reaches its job', async () => {
+  const url = broker.freshDb();
+  const { app, job, limit, approve } = await waitingJob(url, url);
+  const replied = { reply: true, limit: 1, timeout: 60 };
+  await app.control.cancelConsumer('celery', replied);
+  await approve();
+  await limit(1);
+  await app.control.addConsumer('celery');
+  expect(await job.get({ timeout: 60 })).toBe(true);
+});
