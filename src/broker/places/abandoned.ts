@@ -8,12 +8,12 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { escapeGlob } from '../../util/values/glob.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { BrokerSettings } from '../base/settings.ts';
-import { CORRECT_BACKLOG } from '../holding/scripts.ts';
+import { CORRECT_BACKLOG, COUNT_OTHER_CONSUMERS } from '../holding/scripts.ts';
 import { EntryReader } from '../holding/entries.ts';
 import { Recovery } from '../leases/recovery.ts';
 import { Bindings } from '../routing/bindings.ts';
 import { readMembers } from './members.ts';
-import { Places } from './places.ts';
+import { requeueDeferred } from './requeue-deferred.ts';
 import { scanKeys } from './scan-keys.ts';
 
 export interface AbandonedOptions {
@@ -21,19 +21,22 @@ export interface AbandonedOptions {
   readonly settings: BrokerSettings;
   readonly logger: Logger;
   readonly quarantineMaxLength: number;
+  /** Receives the `unacked` fields of the requeued messages that were suspended. */
+  readonly suspended?: Set<string>;
 }
 
 /** Requeues the abandoned messages. @returns the number requeued */
-export async function requeueAbandoned({ redis, settings, ...options }: AbandonedOptions): Promise<number> {
+export async function requeueAbandoned({ redis, settings, suspended, ...options }: AbandonedOptions): Promise<number> {
   const { keys, prioritySteps, deadletterQueue } = settings;
   const entries = new EntryReader(redis, keys, new Bindings(redis, keys), prioritySteps, deadletterQueue);
-  const places = new Places(redis, settings);
   const ownKeys = await scanKeys(redis, `${escapeGlob(keys.own)}*`);
   const registered = await readMembers(redis, keys);
   const members = new Set(registered.map(({ instance }) => instance));
   const undecided = new Set(registered.flatMap(({ liveness, queues }) => (liveness === 'unknown' ? queues : [])));
   const requeue = async (place: 'parked' | 'limited', queue: string): Promise<number> =>
-    undecided.has(queue) ? 0 : await places.requeue(place, queue, '', 'go');
+    undecided.has(queue) || (await COUNT_OTHER_CONSUMERS.run(redis, keys, queue, '')) > 0
+      ? 0
+      : requeueDeferred(redis, settings, { place, queue }, 'go', suspended);
   const requeueParked = (queue: string): Promise<number> => requeue('parked', queue);
   const recovery = new Recovery({ redis, keys, entries, instance: '', requeueParked, ...options });
   let messages = 0;

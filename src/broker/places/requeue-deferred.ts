@@ -20,6 +20,7 @@ const CHUNK = 500;
  * Requeues the messages that wait for an ETA or a limit, in the order in which they were waiting.
  *
  * @param suspended - whether parked messages of suspended tasks go too. A Python worker would run them from the start
+ * @param goneSuspended - receives the fields of those that go
  * @returns the number requeued
  */
 export async function requeueDeferred(
@@ -27,16 +28,18 @@ export async function requeueDeferred(
   settings: PlaceSettings,
   origin: Origin,
   suspended: 'stay' | 'go',
+  goneSuspended?: Set<string>,
 ): Promise<number> {
   const { keys } = settings;
   const { place, queue } = origin;
   let returned = 0;
   let stayed = 0;
-  const stays = (message: Buffer): boolean => {
-    const envelope = place === 'parked' && suspended === 'stay' ? readMessage(message.toString())?.envelope : undefined;
-    const isSuspended = envelope !== undefined && waitsOf(envelope) !== null;
-    stayed += Number(isSuspended);
-    return isSuspended;
+  const stays = (message: Buffer, field: string): boolean => {
+    const envelope = place === 'parked' ? readMessage(message.toString())?.envelope : undefined;
+    if (envelope === undefined || waitsOf(envelope) === null) return false;
+    if (suspended === 'stay') stayed += 1;
+    else goneSuspended?.add(field);
+    return suspended === 'stay';
   };
 
   // Each message is pushed to the front of the queue, so go from the last waiting message to the first to preserve
@@ -55,7 +58,8 @@ export async function requeueDeferred(
     )) as string[];
     if (fields.length === 0) break;
     returned += await requeueFields(redis, settings, origin, fields, stays);
-    // Not at the end, because reading many messages may outlast a shutdown.
+    // Mark the queue as having suspended messages but no worker, so that other processes look after them. Do that after
+    // the first chunk already, because a stopping worker may be killed before it has read them all.
     if (from === 0 && stayed > 0) await commandEvenIfFull(redis, 'SADD', keys.unattended, queue);
   }
   for (let hasMore = place === 'limited'; hasMore;) hasMore = await DROP_WAIT_LISTS.run(redis, keys, queue);
@@ -68,7 +72,7 @@ export async function requeueFields(
   { keys, prioritySteps }: PlaceSettings,
   { place, queue }: Origin,
   fields: readonly string[],
-  stays: (message: Buffer) => boolean = () => false,
+  stays: (message: Buffer, field: string) => boolean = () => false,
 ): Promise<number> {
   const owner = deferredKey(keys, place, queue);
   const entries = new EntryReader(redis, keys, new Bindings(redis, keys), prioritySteps);
@@ -77,7 +81,7 @@ export async function requeueFields(
     const report = await entries.read(remaining, place === 'parked' ? markRedelivered : unmarked);
     remaining = report.rest;
     const messages = report.restorable
-      .filter(({ message }) => !stays(message))
+      .filter(({ message, field }) => !stays(message, field))
       .map(({ field, lists, message, entry }) => ({
         field,
         list: lists[0] ?? keys.list(queue, 0),

@@ -40,7 +40,9 @@ export function recoverCommand(): Command {
     .summary('Requeue the messages of dead workers.')
     .description(
       'Requeue the messages of dead celeriac workers, and tasks that wait for a limit. Running' +
-        ' celeriac workers handle both; use this command if none is running. With --orphans, remove mailboxes and queues that dead' +
+        ' celeriac workers handle both; use this command if none is running. It also requeues the suspended tasks and jobs of' +
+        ' each queue without a celeriac worker. A Python worker runs those from the start, or drops them if it lacks the task.' +
+        ' With --orphans, remove mailboxes and queues that dead' +
         ' workers and clients left in Redis instead.',
     )
     .option('--orphans', 'remove mailboxes and queues that no running worker or client uses')
@@ -79,17 +81,26 @@ export function recoverCommand(): Command {
 async function requeueAndReport(app: Celeriac, { json = false }: RecoverFlags): Promise<void> {
   const { logger, config } = app;
   const quarantineMaxLength = config.celeriacQuarantineMaxLength;
+  const suspended = new Set<string>();
   const { leased, messages } = await withBroker(app, 'write', async (redis, settings) => ({
     // Read the leases first, so that one that expires during the recovery is still reported.
     leased: (await readMembers(redis, settings.keys)).filter(mayBeAlive),
-    messages: await requeueAbandoned({ redis, settings, logger, quarantineMaxLength }),
+    messages: await requeueAbandoned({ redis, settings, logger, quarantineMaxLength, suspended }),
   }));
   if (json) printJson({ messages });
   else print(`${pluralize(messages, 'message')} requeued.`);
+  if (suspended.size > 0) warn(suspendedNote(suspended.size));
   for (const [liveness, reason] of Object.entries(SKIP_REASONS)) {
     const skipped = leased.filter((member) => member.liveness === liveness);
     if (skipped.length > 0) warn(leaseNote(skipped, reason));
   }
+}
+
+function suspendedNote(count: number): string {
+  return (
+    `That includes ${pluralize(count, 'suspended task')}. A Python worker runs such a task from the start, or drops it if it ` +
+    'lacks the task. A celeriac worker continues it with its finished steps.'
+  );
 }
 
 /** Explains why the messages of a worker that has only just died were not requeued, and when they can be. */

@@ -5,6 +5,8 @@ import { beforeAll, expect, test } from '@jest/globals';
 import { execFile, type ExecFileException } from 'node:child_process';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { decodeEnvelope } from '../../../src/protocol/envelope.ts';
+import { suspendMessage } from '../../../src/protocol/waits.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort } from '../../support/channel.ts';
 import { useRedis } from '../../support/fixture.ts';
@@ -99,6 +101,23 @@ test('recover requeues an interrupted task ahead of the tasks that waited for it
 
   expect((await recover('--json')).stdout).toBe('{"messages":2}\n');
   expect(await redis.command('LINDEX', queue, -1)).toContain('interrupted');
+});
+
+test('recover counts the suspended tasks that it requeues, and warns that Python runs them from the start', async () => {
+  const queue = 'approvals';
+  const waits = { steps: [], calls: [], values: ['approval'], untilMs: null, idleMs: 0 };
+  for (const tag of ['plain', 'suspended-1', 'suspended-2']) {
+    const raw = message(tag);
+    const text = tag === 'plain' ? raw : suspendMessage(raw, decodeEnvelope(raw), waits, undefined);
+    await redis.command('HSET', keys.unacked, tag, `[${text}, "", "${queue}"]`);
+    for (const key of [keys.unackedIndex, keys.parked(queue)]) await redis.command('ZADD', key, 9e9, tag);
+  }
+  expect(await recover()).toEqual({
+    code: 0,
+    stdout: '3 messages requeued.\n',
+    stderr: expect.stringContaining('That includes 2 suspended tasks. A Python worker runs such a task from the start'),
+  });
+  expect(await redis.command('LLEN', queue)).toBe(3);
 });
 
 test('recover rejects --dry-run without --orphans', async () => {
