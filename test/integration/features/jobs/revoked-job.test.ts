@@ -1,11 +1,14 @@
-/** A revoked job with follow-up tasks is parked for a grace period, in which an older manager may mark it as paused. */
-import { expect, test } from '@jest/globals';
+/** What Celery's revoke does to a job. Without `terminate`, it may be the pause of an older Python job manager. */
+import { describe, expect, test } from '@jest/globals';
+import { STANDARD_KEYS } from '../../../../src/features/jobs/store/keys.ts';
 import { Celeriac, chord, JobManager } from '../../../../src/index.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
+import { testPort } from '../../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { until } from '../../../support/until.ts';
+import { testWorker } from '../../../support/worker.ts';
 
 const redis = useRedis();
 
@@ -50,4 +53,180 @@ test('revoking a paused job also revokes the task for which its step waits', asy
   await until('the pause', async () => (await result.state()) === 'PAUSED');
   await result.revoke();
   await expect(app.asyncResult(String(steps?.[0]?.taskId)).get({ timeout: 60 })).rejects.toThrow('revoked');
+});
+
+/** Starts two workers. The job `job` waits for a child and then for a value, and runs until it is aborted once it has that. */
+async function twoWorkers() {
+  const url = redis.freshDb();
+  const lines: string[] = [];
+  const running = deferred<undefined>();
+  const open = (): Celeriac => {
+    const app = autoClose(new Celeriac('revoked-job', { brokerUrl: url, resultBackend: url }));
+    app.configure({ logger: keepingLogger(lines) });
+    const child = app.task('child', { queue: 'unserved' }, () => 1);
+    app.task('parent', { bind: true, job: true }, (task) => task.call('call', child.s()));
+    app.task('job', { bind: true, job: true }, async (task) => {
+      if ((await task.waitFor('go')) === 'end') return 'ended';
+      running.resolve(undefined);
+      return new Promise((_, reject) => task.signal.addEventListener('abort', () => reject(task.signal.reason)));
+    });
+    return app;
+  };
+  const startWorker = async (nodename: string, withoutMingle = true) => {
+    const worker = testWorker(open(), { nodename, withoutMingle });
+    await worker.start();
+    return worker;
+  };
+  const workers = await Promise.all([startWorker('a@h'), startWorker('b@h')]);
+  const app = open();
+  const [manager, port] = [autoClose(new JobManager(app)), testPort(url)];
+  const suspended = (id: string): Promise<void> =>
+    until('the job to wait', async () => (await manager.getJob(id)).waiting != null);
+  const pause = async (id: string): Promise<string> => {
+    await suspended(id);
+    await manager.pauseJob(id);
+    await until('the pause', async () =>
+      (await port.command('GET', STANDARD_KEYS.meta(id)))?.toString().includes('paused_at'),
+    );
+    return id;
+  };
+  const markPaused = (id: string): Promise<unknown> =>
+    port.command('SET', STANDARD_KEYS.legacyMeta(id), JSON.stringify({ paused: true }), 'EX', 600);
+  /** Resolves once both workers have handled the revoke. */
+  const revoke = async (
+    ids: string | string[],
+    options: { terminate?: boolean; signal?: string } = {},
+  ): Promise<void> => {
+    expect(await app.control.revoke(ids, { ...options, reply: true, limit: 2, timeout: 60 })).toHaveLength(2);
+  };
+  const expectCancelled = async (...ids: string[]): Promise<void> => {
+    for (const id of ids) {
+      await until(
+        `${id} to end`,
+        async () => (await port.command('HGET', STANDARD_KEYS.record(id), 'ended_as')) !== null,
+      );
+      expect(await manager.getJob(id)).toMatchObject({ status: 'cancelled', state: 'REVOKED' });
+      const keys = (await port.command('KEYS', `*${id}*`)) as string[];
+      expect(await Promise.all(keys.map((key) => port.command('TTL', key)))).not.toContain(-1);
+    }
+    expect(lines.filter((line) => line.includes('could not'))).toEqual([]);
+  };
+  const all = { app, manager, port, lines, workers, running: running.promise };
+  return { ...all, startWorker, suspended, pause, markPaused, revoke, expectCancelled };
+}
+
+describe('a revoke with terminate', () => {
+  test('cancels a job that an older manager has paused, which a plain revoke leaves paused', async () => {
+    const { manager, pause, markPaused, revoke, expectCancelled } = await twoWorkers();
+    const id = await pause(await manager.createJob('job'));
+    await markPaused(id);
+    await revoke(id);
+    expect((await manager.getJob(id)).status).toBe('paused');
+    await revoke(id, { terminate: true });
+    await expectCancelled(id);
+    await expect(manager.resumeJob(id)).rejects.toMatchObject({ code: 'CELERIAC_JOB_CONFLICT' });
+  });
+
+  test('cancels a paused job whose message was discarded by the revoke of its pause, and its child', async () => {
+    const { app, manager, lines, suspended, markPaused, revoke, expectCancelled } = await twoWorkers();
+    const id = await manager.createJob('parent');
+    await suspended(id);
+    const child = (await manager.getJob(id)).steps?.[0]?.taskId as string;
+    await revoke(id);
+    await until('the discard', () => lines.some((line) => line.includes('Discarding revoked task')));
+    await markPaused(id);
+    expect((await manager.getJob(id)).status).toBe('paused');
+    await revoke(id, { terminate: true });
+    await expectCancelled(id);
+    await expect(app.asyncResult(child).get({ timeout: 60 })).rejects.toThrow('revoked');
+  });
+
+  test('cancels a paused job whose message is still queued', async () => {
+    const { app, manager, lines, markPaused, revoke, expectCancelled } = await twoWorkers();
+    const id = await manager.createJob('job', { queue: 'later' });
+    await markPaused(id);
+    await revoke(id, { terminate: true });
+    await app.control.addConsumer('later');
+    await until('the discard', () => lines.some((line) => line.includes('Discarding revoked task')));
+    await expectCancelled(id);
+  });
+
+  test('stops the running job that continues the revoked one after two resumes', async () => {
+    const { manager, running, pause, revoke, expectCancelled } = await twoWorkers();
+    const first = await pause(await manager.createJob('job'));
+    const second = await pause(await manager.resumeJob(first));
+    const third = await manager.resumeJob(second);
+    await manager.sendToJob(first, 'go');
+    await running;
+    await revoke(first, { terminate: true });
+    await expectCancelled(third, second, first);
+  });
+
+  test('cancels a successor that is paused again, and fails its chord', async () => {
+    const { app, manager, pause, markPaused, revoke, expectCancelled } = await twoWorkers();
+    const joined = await chord([app.signature('job').set({ taskId: 'first' })], app.signature('child')).applyAsync();
+    await until('the job to be known', () => manager.findJob('first'));
+    const second = await pause(await manager.resumeJob(await pause('first')));
+    await markPaused(second);
+    await revoke('first', { terminate: true });
+    await expectCancelled(second, 'first');
+    expect(await joined.state()).toBe('FAILURE');
+  });
+
+  test('cancels a suspended successor with its child, and a queued one', async () => {
+    const { app, manager, suspended, pause, revoke, expectCancelled } = await twoWorkers();
+    const [parent, job] = [await pause(await manager.createJob('parent')), await pause(await manager.createJob('job'))];
+    const waiting = await manager.resumeJob(parent);
+    await suspended(waiting);
+    const child = (await manager.getJob(waiting)).steps?.[0]?.taskId as string;
+    await app.control.cancelConsumer('celery', { reply: true, limit: 2, timeout: 60 });
+    const queued = await manager.resumeJob(job);
+    await revoke([parent, job], { terminate: true });
+    await app.control.addConsumer('celery');
+    await expectCancelled(waiting, parent, queued, job);
+    await expect(app.asyncResult(child).get({ timeout: 60 })).rejects.toThrow('revoked');
+  });
+
+  test('does not bring back a successor that was forgotten', async () => {
+    const { app, manager, pause, revoke } = await twoWorkers();
+    const first = await pause(await manager.createJob('job'));
+    const second = await manager.resumeJob(first);
+    await manager.sendToJob(first, 'go', 'end');
+    await app.asyncResult(second).get({ timeout: 60 });
+    await manager.forgetJob(second);
+    await revoke(first, { terminate: true });
+    // The workers handle commands in order, so this reply follows any revoke that they have passed on.
+    await revoke('other');
+    expect([await manager.findJob(second), (await manager.getJob(first)).status]).toEqual([null, 'completed']);
+  });
+
+  test('changes no key of a paused job that only Python knows', async () => {
+    const { port, revoke } = await twoWorkers();
+    const meta = JSON.stringify({ created_at: '2026-01-01T00:00:00', paused: true, status: 'paused' });
+    const stored = { 'checkpoint:py-2': '{}', 'job:meta:py-2': meta, 'job:pause:py-2': '1', 'job_meta:py-1': meta };
+    await port.command('MSET', ...Object.entries(stored).flat());
+    await revoke(['py-1', 'py-2'], { terminate: true });
+    const keys = ((await port.command('KEYS', '*:py-*')) as string[]).sort();
+    const read = async (key: string): Promise<unknown[]> => [
+      key,
+      await port.command('GET', key),
+      await port.command('TTL', key),
+    ];
+    expect(await Promise.all(keys.map(read))).toEqual(Object.entries(stored).map((entry) => [...entry, -1]));
+  });
+});
+
+test('a plain revoke does not reach the successor, nor does a worker that learns of it at its start', async () => {
+  const { app, manager, workers, startWorker, suspended, pause, markPaused, revoke } = await twoWorkers();
+  const first = await pause(await manager.createJob('job'));
+  await markPaused(first);
+  await revoke(first);
+  const second = await manager.resumeJob(first);
+  await suspended(second);
+  await revoke(first);
+  await startWorker('c@h', false);
+  await Promise.all(workers.map((worker) => worker.stop()));
+  expect(await app.control.inspect({ limit: 1, timeout: 60 }).revoked()).toEqual({ 'c@h': [first] });
+  await manager.sendToJob(first, 'go', 'end');
+  expect(await app.asyncResult(first).get({ timeout: 60 })).toBe('ended');
 });
