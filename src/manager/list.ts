@@ -12,7 +12,8 @@ import type { JobStore } from '../features/jobs/store/store.ts';
 import { WaitIndex } from '../features/jobs/store/wait-index.ts';
 import { WAIT_KINDS, type WaitingStep } from '../protocol/waits.ts';
 import { isOutage } from '../redis/base/classify-error.ts';
-import { indexEntryOf, type Job } from './job.ts';
+import type { Job } from './job.ts';
+import { indexJobs } from './python-resumes.ts';
 import type { JobReader } from './reader.ts';
 import type { Repair } from './repair.ts';
 
@@ -118,7 +119,7 @@ export class JobList {
           .catch(ignoreRefusal);
         const existing = read.jobs.filter((job) => job !== null);
         const stale = existing.filter((job) => query.status !== undefined && job.status !== query.status);
-        await store.index.put(stale.map((job) => indexEntryOf(job))).catch(ignoreRefusal);
+        await indexJobs({ store, reader }, stale).catch(ignoreRefusal);
         const woken = existing.flatMap((job) => (matchesWait(job, query) ? [] : job.jobId));
         await this.#waits.dropStale(query, woken).catch(ignoreRefusal);
         jobs.push(...existing.filter((job) => matches(job, query) && matchesWait(job, query)));

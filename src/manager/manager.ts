@@ -34,10 +34,11 @@ import { createJob, type CreateJobOptions } from './creation.ts';
 import { JobFinalizer } from './endings.ts';
 import { jobEvents } from './events.ts';
 import { JobSender } from './job-sender.ts';
-import { isHalfCancelled, isJobId, indexEntryOf, type Job } from './job.ts';
+import { isHalfCancelled, isJobId, type Job } from './job.ts';
 import { JobList, type JobPage, type JobQuery } from './list.ts';
 import { Members } from '../features/jobs/store/members.ts';
 import { outlastingOutage, unlessUnreachable } from './outages.ts';
+import { indexJobs } from './python-resumes.ts';
 import { JobReader, type FollowedJob } from './reader.ts';
 import { Repair } from './repair.ts';
 import { conflict, Resumption } from './resumption.ts';
@@ -504,9 +505,9 @@ export class JobManager {
 
   /** Reads the job, updates its entry in the job index, and returns it. */
   async #reindex(id: string): Promise<Job> {
-    const { store } = await this.#open();
+    const components = await this.#open();
     const job = await this.#getInChange(id);
-    await store.index.put([indexEntryOf(job)]);
+    await indexJobs(components, [job]);
     return job;
   }
 }

@@ -1,11 +1,11 @@
 /** Python's job managers and celeriac's share jobs: each can control the jobs that the other created. */
-import { afterEach, beforeAll, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Celeriac, JobManager, type JobStatus } from '../../../../src/index.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, keepForFile, tempFolder, useRedis } from '../../../support/fixture.ts';
-import { python, startWorker, type RunningWorker } from '../../../support/processes.ts';
+import { python, startPythonWorker, startWorker, type RunningWorker } from '../../../support/processes.ts';
 import { until } from '../../../support/until.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', '..', 'dist', 'index.js');
@@ -28,6 +28,7 @@ app.task('jobs.steps', { bind: true }, async (task, name, count, resume_from = n
     if (resume_from === null) await new Promise((resolve) => setTimeout(resolve, pace));
   }, { every: 1 });
 });
+app.task('jobs.wait', { bind: true, job: true }, (task) => task.waitFor('go'));
 app.task('jobs.after', (result) => ({ after: result }));
 `;
 
@@ -168,6 +169,90 @@ print(json.dumps([id, name]))`)) as [string, string];
   const newId = await manager.resumeJob(id);
   await untilStatus(newId, 'completed');
   expect(await done(name)).toEqual(all(5));
+});
+
+test('Python cancels a job by its first id after celeriac has resumed it', async () => {
+  const id = await manager.createJob('jobs.wait');
+  await manager.pauseJob(id);
+  await until('the pause', async () => (await app.asyncResult(id).state()) === 'PAUSED');
+  const newId = await manager.resumeJob(id);
+  await until('the new job to wait', async () => (await manager.getJob(newId)).waiting != null);
+  await py(`JobManager().cancel_job('${id}')`);
+  await expect(app.asyncResult(id).get({ timeout: 60 })).rejects.toThrow('revoked');
+  await untilStatus(newId, 'cancelled');
+});
+
+test('Python can sort all jobs by their creation after a cancelled one is forgotten', async () => {
+  const id = await manager.createJob('jobs.wait', { queue: 'unserved' });
+  const { createdAt } = await manager.cancelJob(id);
+  await manager.forgetJob(id);
+  const times = await py(`
+metas = [(json.loads(client.get(key)), key) for key in client.scan_iter('job:meta:*')]
+print(json.dumps(sorted([meta['created_at'], key] for meta, key in metas)))`);
+  expect(times).toContainEqual([createdAt, `job:meta:${id}`]);
+});
+
+describe('a paused job that Python resumes on a Python worker', () => {
+  const ids: Record<string, { old: string; last: string }> = {};
+
+  async function pausedJob(userId = 'ann'): Promise<string> {
+    const id = await manager.createJob('jobs.wait', { userId });
+    await until('the job to wait', async () => (await manager.getJob(id)).waiting != null);
+    await manager.pauseJob(id);
+    await until('the pause', async () => (await app.asyncResult(id).state()) === 'PAUSED');
+    return id;
+  }
+
+  beforeAll(async () => {
+    const names = ['succeeds', 'fails', 'twice', 'original', 'mentions', 'stranger'];
+    const starting = startPythonWorker(urls, { args: ['-P', 'solo', '-Q', 'python'] });
+    const olds = Object.fromEntries(await Promise.all(names.map(async (name) => [name, await pausedJob()] as const)));
+    await starting;
+    const lasts = (await py(`
+old = json.loads('${JSON.stringify(olds)}')
+def run(task, metadata, manager=JobManager(), created_at=None):
+    result = app.send_task(task, ['from Python'], queue='python')
+    result.get(timeout=60, propagate=False)
+    manager._store(result.id, {'created_at': created_at or datetime.utcnow().isoformat(), 'metadata': {'user_id': 'ann', **metadata}})
+    return result.id
+JobManager()._store('between', {'metadata': {'user_id': 'ann', 'resumed_from': old['twice']}, 'created_at': '2026-01-01T00:00:00'})
+app.backend.store_result('between', None, 'PAUSED')
+print(json.dumps({
+    'succeeds': run('tasks.echo', {'resumed_from': old['succeeds']}),
+    'fails': run('tasks.fail', {'resumed_from': old['fails']}, OldJobManager()),
+    'twice': run('tasks.echo', {'resumed_from': 'between'}),
+    'original': run('tasks.echo', {'original_job_id': old['original']}),
+    'mentions': run('tasks.echo', {'original_job_id': old['mentions']}, created_at='2020-01-01T00:00:00'),
+    'stranger': run('tasks.echo', {'resumed_from': old['stranger'], 'user_id': 'bob'}),
+}))`)) as Record<string, string>;
+    for (const name of names) ids[name] = { old: olds[name] as string, last: lasts[name] as string };
+    await autoClose(new JobManager(app)).start();
+    const indexed = async (): Promise<unknown[]> =>
+      (await port.command('ZMSCORE', 'celeriac:jobs:all', ...Object.values(lasts))) as unknown[];
+    await until('the scan', async () => !(await indexed()).includes(null));
+  });
+
+  test.each([
+    ['succeeds', 'succeeds', { status: 'completed', result: 'from Python' }],
+    ['fails', 'fails', { status: 'failed', error: { type: 'ValueError', message: 'from Python' } }],
+    ['is paused and resumed again', 'twice', { status: 'completed', result: 'from Python' }],
+    ['names it only in original_job_id', 'original', { status: 'completed', result: 'from Python' }],
+  ])('gets the outcome of a new job that %s', async (_, name, outcome) => {
+    const { old, last } = ids[name] as { old: string; last: string };
+    await until('its end', async () => (await port.command('HEXISTS', `celeriac:job:${old}`, 'ended')) === 1);
+    expect(await manager.getJob(old)).toMatchObject(outcome);
+    const keys = (await port.command('KEYS', `*${old}*`)) as string[];
+    expect(await Promise.all(keys.map((key) => port.command('TTL', key)))).not.toContain(-1);
+    expect(await port.command('HEXISTS', `celeriac:job:${old}`, 'restarts')).toBe(0);
+    expect(await port.command('EXISTS', `checkpoint:${last}`)).toBe(0);
+  });
+
+  test.each([
+    ['has another owner', 'stranger'],
+    ['has only mentioned it before the pause', 'mentions'],
+  ])('stays paused if the new job %s', async (_, name) => {
+    expect(await manager.getJob(ids[name]?.old as string)).toMatchObject({ status: 'paused', resumedAs: null });
+  });
 });
 
 test('a chain continues after its paused job is resumed, and no item is repeated', async () => {

@@ -2,7 +2,7 @@
 -- The first caller wins, and later callers get the winner's id.
 --
 -- KEYS   1 record, 2 pause flag, 3 meta, 4 the prefix of the index, 5 checkpoint, 6 item results, 7 and 8 the
---        successor's checkpoint and results. If keys 5 to 8 are omitted, the successor starts from the beginning.
+--        successor's checkpoint and results. If keys 5 to 8 are omitted, no progress is copied.
 -- ARGV   1 the successor's id, 2 the worker process that was running the job when the caller read it ('' for none),
 --        3 the job's id, 4 '1' if the successor's message has been sent
 -- Reply  { the successor's id, '1' if its message has been sent }. The id is '' if the job was started or canceled
@@ -16,15 +16,15 @@ if not chosen then
   if (redis.call('HGET', KEYS[1], 'instance') or '') ~= ARGV[2] or is_cancelled(KEYS[3]) then return { '', '' } end
   chosen = ARGV[1]
   redis.call('HSET', KEYS[1], 'resumed_as', chosen)
-  -- The caller passed no checkpoint keys, which means that the new job starts from the beginning. Store that choice:
-  -- if the caller dies before sending the new job, another job manager sends it and must not add the old checkpoint.
-  if #KEYS == 4 then redis.call('HSET', KEYS[1], 'restarts', '1') end
+  -- A successor without progress that is yet to be sent is a restart. Store that choice: if the caller dies before
+  -- sending the new job, another job manager sends it and must not add the old checkpoint.
+  if #KEYS == 4 and ARGV[4] ~= '1' then redis.call('HSET', KEYS[1], 'restarts', '1') end
   -- `held_at` is set if the old job has stopped and its message is stored here instead of on the broker. Only then
   -- delete the pause flag (KEYS[2]). Otherwise a Python worker could still receive the old message, and without the
-  -- flag
-  -- it would run the old job alongside the new one.
+  -- flag it would run the old job alongside the new one.
   if redis.call('HDEL', KEYS[1], 'held_at') == 1 then redis.call('DEL', KEYS[2]) end
-  -- The job's id leads to the successor for as long as that can go on.
+  -- Callers may still use the old id, and its record leads them to the successor. So these keys must not expire before
+  -- the successor has ended.
   redis.call('PERSIST', KEYS[1])
   redis.call('PERSIST', KEYS[3])
   keep_job(KEYS[4], ARGV[3])
