@@ -1,6 +1,6 @@
 /**
  * Measures what the upkeep of many waiting jobs costs (docs/contributing/performance.md). A worker suspends one job of each
- * kind, whose keys are then copied. The script takes the turns itself, so that they are all that Redis does meanwhile.
+ * kind, whose keys are then copied. The script runs the rounds itself, so that they are all that Redis does meanwhile.
  *
  * Usage: node --import tsx scripts/bench/upkeep.mjs [100000]
  */
@@ -15,8 +15,8 @@ import { startServer } from './server.mjs';
 import { until } from './until.mjs';
 
 const size = Number(process.argv[2] ?? 100_000);
-const TURNS = 10;
-const TURN_SECONDS = 60;
+const ROUNDS = 10;
+const ROUND_SECONDS = 60;
 const UNATTENDED_SECONDS = 20;
 /** Time between two checks of a message in a queue without workers. */
 const ROUTINE_SECONDS = 3 * 3600;
@@ -114,36 +114,40 @@ try {
   const { config, logger } = app;
   const ports = { store: await openJobStore(app), backend: await app.backend(), broker: app.broker, config, logger };
   const upkeep = new Upkeep({ ...ports, follow: async () => undefined });
-  const turn = async () => {
-    await results.del(`celeriac:jobs:upkeep:turn:${upkeep.brokerId}:${TURN_SECONDS * 1000}`);
+  const round = async () => {
+    await results.del(`celeriac:jobs:upkeep:turn:${upkeep.brokerId}:${ROUND_SECONDS * 1000}`);
     const { signal } = new AbortController();
-    await upkeep.turn(signal);
+    await upkeep.round(signal);
     await upkeep.search(signal);
   };
   const keptPage = () => results.zrange(KEPT, 0, 999);
-  /** Takes a turn with jobs that were checked before. The first check of a job also reads its message. */
-  const again = (ids) => results.zadd(KEPT, ...ids.flatMap((id) => [0, id])).then(turn);
+  /** Runs a round with jobs that were checked before. The first check of a job also reads its message. */
+  const again = (ids) => results.zadd(KEPT, ...ids.flatMap((id) => [0, id])).then(round);
   console.log('| work | commands | once in | a second | CPU | longest block, ms | median of those over 0.2 ms |');
 
   await results.del('celeriac:jobs:upkeep:adopted:unfinished');
-  print('adoption, with a turn', await measure(turn), 3600);
+  print('adoption, with a round', await measure(round), 3600);
   const pages = [];
   const firstChecks = await measure(async () => {
-    for (let n = 0; n < TURNS; n += 1)
+    for (let n = 0; n < ROUNDS; n += 1)
       await keptPage()
         .then((ids) => pages.push(ids))
-        .then(turn);
+        .then(round);
   });
-  print('first checks', firstChecks, TURNS * TURN_SECONDS);
+  print('first checks', firstChecks, ROUNDS * ROUND_SECONDS);
   const laterChecks = await measure(async () => {
     for (const ids of pages) await again(ids);
   });
-  print('later checks', laterChecks, TURNS * TURN_SECONDS);
+  print('later checks', laterChecks, ROUNDS * ROUND_SECONDS);
 
   // The dearest search is that for many jobs, which reads all messages.
   await Promise.all(pages[0].map((id) => results.hdel(`celeriac:job:${id}`, 'waiting')));
   const search = await measure(() => again(pages[0]));
-  print('search, with a turn', search, (await results.pttl(`celeriac:jobs:upkeep:searched:${upkeep.brokerId}`)) / 1000);
+  print(
+    'search, with a round',
+    search,
+    (await results.pttl(`celeriac:jobs:upkeep:searched:${upkeep.brokerId}`)) / 1000,
+  );
 
   const due = await broker.zrange(PARKED, 0, Math.ceil((size * UNATTENDED_SECONDS) / ROUTINE_SECONDS));
   for (const key of [PARKED, 'unacked_index']) await broker.zadd(key, ...due.flatMap((field) => [1, field]));

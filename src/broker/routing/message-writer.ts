@@ -53,7 +53,7 @@ export class MessageWriter {
         bytes = (fits ? bytes : 0) + text.length;
         return fits;
       });
-    // Each message with a mark of its own takes a call, but they can share a write to the socket.
+    // A message that brings its own mark needs a separate script call. `together` sends those calls in one socket write.
     const hasOwnMarks = messages.length > 1 && messages.some(({ mark }) => mark !== undefined);
     return hasOwnMarks && this.#redis.together !== undefined ? this.#redis.together(send) : send();
   }

@@ -9,7 +9,7 @@ import { Upkeep } from '../../../src/features/jobs/upkeep/upkeep.ts';
 import type { Celeriac } from '../../../src/index.ts';
 
 /**
- * Takes one turn of the upkeep. A job ends in its second turn, when two searches have missed its message.
+ * Runs one round of the upkeep. A job ends in its second round, when two searches have missed its message.
  *
  * @param app - must reach the broker under the same address as the workers
  */
@@ -31,6 +31,6 @@ export async function checkRevokedJobs(app: Celeriac): Promise<void> {
   const { broker, config, logger } = app;
   const upkeep = new Upkeep({ store, backend: await app.backend(), broker, config, logger, follow: async () => {} });
   const { signal } = new AbortController();
-  await upkeep.turn(signal);
+  await upkeep.round(signal);
   await upkeep.search(signal);
 }

@@ -139,7 +139,7 @@ export class JobKeys {
   }
 
   /**
-   * Expiring keys of the upkeep: markers of a recent `turn` and search at one broker, the sets of jobs that are `unseen` there
+   * Expiring keys of the upkeep: markers of a recent round (`turn`) and search at one broker, the sets of jobs that are `unseen` there
    * or that another app has `passed` to it, and markers that the unfinished or failed jobs were `adopted`.
    */
   upkeep(name: 'turn' | 'searched' | 'unseen' | 'passed' | 'adopted', of: string): string {

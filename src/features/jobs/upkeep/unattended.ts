@@ -14,7 +14,7 @@ import type { RedisPort } from '../../../redis/base/port.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 import { fieldsWithEndedCalls } from '../store/ended-calls.ts';
 import { hasSteps, statesWhileWaiting } from '../store/ended-waits.ts';
-import { turnSeconds } from './upkeep.ts';
+import { roundSeconds } from './upkeep.ts';
 
 interface Ports {
   readonly broker: RedisPort;
@@ -23,7 +23,7 @@ interface Ports {
   readonly logger: Logger;
 }
 
-const MAX_TURN_SECONDS = 20;
+const MAX_ROUND_SECONDS = 20;
 const PAGE_SIZE = 100;
 const MAX_PAGES = 10;
 /** The next check of a message that still waits. It also keeps the message from the sweep for the visibility timeout. */
@@ -36,7 +36,7 @@ export function serveUnattended(ports: Ports, signal: AbortSignal): Promise<void
   const { keys } = settings;
   const messages = new SuspendedMessages(broker, keys);
   const places = new Places(broker, settings);
-  const seconds = Math.min(turnSeconds(config), MAX_TURN_SECONDS);
+  const seconds = Math.min(roundSeconds(config), MAX_ROUND_SECONDS);
   const reported = new Set<string>();
 
   const requeue = async (queue: string, fields: readonly string[]): Promise<void> => {
@@ -79,14 +79,14 @@ export function serveUnattended(ports: Ports, signal: AbortSignal): Promise<void
     if (ended.length > 0) await requeue(queue, ended);
   };
 
-  const turn = async (): Promise<void> => {
+  const round = async (): Promise<void> => {
     for (const queue of await places.unattendedQueues()) {
       const marker = keys.awaitedSweep(queue);
       if ((await broker.command('SET', marker, '1', 'PX', Math.floor(seconds * 850), 'NX')) !== null)
         await serve(queue);
     }
   };
-  return periodic(seconds, signal, turn, (error) =>
+  return periodic(seconds, signal, round, (error) =>
     logger.debug('The suspended tasks of queues without a worker could not be checked', { error }),
   );
 }

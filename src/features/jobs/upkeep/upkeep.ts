@@ -1,7 +1,7 @@
 /**
- * Checks the kept jobs (lifetime.ts). Workers and managers take turns, and each turn takes the jobs that have waited
+ * Checks the kept jobs (lifetime.ts). Workers and managers share the rounds, and each round takes the jobs that have waited
  * longest for their check. A check keeps or releases the job, renews what it needs (renewals.ts), and looks for its
- * message (lost-jobs.ts). A process may die at any point of a turn, because the next check of each job does it all again.
+ * message (lost-jobs.ts). A process may die at any point of a round, because the next check of each job does it all again.
  */
 import type { Config } from '../../../config/config.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
@@ -15,13 +15,13 @@ import { Renewals } from './renewals.ts';
 import type { JobStatus } from '../store/status.ts';
 import { parseTimestamp } from '../store/store.ts';
 
-const MAX_TURN_SECONDS = 60;
-const MIN_TURN_SECONDS = 0.25;
+const MAX_ROUND_SECONDS = 60;
+const MIN_ROUND_SECONDS = 0.25;
 const MAX_CHECK_SECONDS = 300;
 /** Shortest time for which a message must be missing. A job has none for a moment when it is sent or parked. */
 const MIN_MISSING_MS = 2000;
-/** A turn takes more jobs only if it must, so the checks of a large set become rarer instead of dearer. */
-const JOBS_PER_TURN = 1000;
+/** A round takes more jobs only if it must, so the checks of a large set become rarer instead of dearer. */
+const JOBS_PER_ROUND = 1000;
 const PAGE_SIZE = 100;
 const MAX_ADOPTION_SECONDS = 3600;
 const UNFINISHED: readonly JobStatus[] = ['running', 'paused', 'resumed'];
@@ -37,8 +37,8 @@ function shortestLifetime(config: Config): number {
   );
 }
 
-export function turnSeconds(config: Config): number {
-  return Math.max(MIN_TURN_SECONDS, Math.min(shortestLifetime(config) / 8, MAX_TURN_SECONDS));
+export function roundSeconds(config: Config): number {
+  return Math.max(MIN_ROUND_SECONDS, Math.min(shortestLifetime(config) / 8, MAX_ROUND_SECONDS));
 }
 
 export class Upkeep {
@@ -46,7 +46,7 @@ export class Upkeep {
   readonly #kept: KeptJobs;
   readonly #lost: LostJobs;
   readonly #lifetimeMs: number;
-  readonly #turnMs: number;
+  readonly #roundMs: number;
   /** Minimum time between two checks of a job. */
   readonly #checkMs: number;
   #searching: Promise<void> | undefined;
@@ -56,7 +56,7 @@ export class Upkeep {
     this.#kept = new KeptJobs(ports.store, ports.backend);
     this.#lost = new LostJobs(ports, this.#kept);
     this.#lifetimeMs = shortestLifetime(ports.config) * 1000;
-    this.#turnMs = turnSeconds(ports.config) * 1000;
+    this.#roundMs = roundSeconds(ports.config) * 1000;
     this.#checkMs = Math.ceil(Math.min(this.#lifetimeMs / 4, MAX_CHECK_SECONDS * 1000));
   }
 
@@ -64,22 +64,22 @@ export class Upkeep {
     return this.#lost.brokerId;
   }
 
-  /** Runs until the signal is aborted, and never rejects. The first turn is at once, for processes that live briefly. */
+  /** Runs until the signal is aborted, and never rejects. The first round is at once, for processes that live briefly. */
   async run(signal: AbortSignal): Promise<void> {
     const report = (error: unknown): void => {
       const level = signal.aborted || isOutage(error) ? 'debug' : 'warn';
       this.#ports.logger[level]('Unfinished jobs could not be checked', { error });
     };
-    // A search may take long, and must not delay the renewals of the next turn.
-    const turn = async (): Promise<void> => {
-      if (await this.turn(signal)) this.search(signal).catch(report);
+    // A search may take long, and must not delay the renewals of the next round.
+    const round = async (): Promise<void> => {
+      if (await this.round(signal)) this.search(signal).catch(report);
     };
-    await turn().catch(report);
-    await periodic(this.#turnMs / 1000, signal, turn, report);
+    await round().catch(report);
+    await periodic(this.#roundMs / 1000, signal, round, report);
   }
 
-  /** Returns false, and does nothing, if there are no jobs or any process of this broker has just had its turn. */
-  async turn(signal: AbortSignal): Promise<boolean> {
+  /** Returns false, and does nothing, if there are no jobs or any process of this broker has just run a round. */
+  async round(signal: AbortSignal): Promise<boolean> {
     const { redis, keys } = this.#ports.store;
     const sets = [...UNFINISHED, 'failed'].map((status) => keys.index('status', status));
     const existing = await redis.command('EXISTS', keys.index('kept'), ...sets).catch((error: unknown) => {
@@ -90,14 +90,14 @@ export class Upkeep {
     if (existing === 0) return false;
     await this.#lost.identifyBroker();
     // A process with longer lifetimes must not hold up one that has to renew more often.
-    const marker = keys.upkeep('turn', `${this.brokerId}:${this.#turnMs}`);
-    if ((await redis.command('SET', marker, '1', 'PX', Math.floor(this.#turnMs * 0.85), 'NX')) === null) return false;
+    const marker = keys.upkeep('turn', `${this.brokerId}:${this.#roundMs}`);
+    if ((await redis.command('SET', marker, '1', 'PX', Math.floor(this.#roundMs * 0.85), 'NX')) === null) return false;
     const dueMs = Date.now() - this.#checkMs;
     await this.#adopt('unfinished', UNFINISHED, Math.min(this.#lifetimeMs / 4, MAX_ADOPTION_SECONDS * 1000), signal);
     // There may be very many, and a job that fails later has been adopted before.
     await this.#adopt('failed', ['failed'], keys.settings.metaSeconds * 1000, signal);
     // Each job is checked three times within the shortest lifetime.
-    const quota = Math.max(JOBS_PER_TURN, (3 * (await this.#kept.size()) * this.#turnMs) / this.#lifetimeMs);
+    const quota = Math.max(JOBS_PER_ROUND, (3 * (await this.#kept.size()) * this.#roundMs) / this.#lifetimeMs);
     for (let checked = 0; checked < quota && !signal.aborted; checked += PAGE_SIZE) {
       const jobs = await this.#kept.claim(dueMs, PAGE_SIZE);
       await this.#passOn(jobs);
@@ -113,7 +113,7 @@ export class Upkeep {
   }
 
   /**
-   * Apps share the set of kept jobs, and the turns of one may always come first. But only a job's own app knows where its
+   * Apps share the set of kept jobs, and the rounds of one may always come first. But only a job's own app knows where its
    * message and the results of its children are, so that app checks it too.
    */
   async #passOn(jobs: readonly KeptJob[]): Promise<void> {
@@ -128,7 +128,7 @@ export class Upkeep {
     }
   }
 
-  /** Searches for the messages that the turns have not seen, unless a search is under way or was made recently. */
+  /** Searches for the messages that the rounds have not seen, unless a search is under way or was made recently. */
   search(signal: AbortSignal): Promise<void> {
     const search = (): Promise<void> => this.#lost.search(Math.max(this.#checkMs, MIN_MISSING_MS), signal);
     return (this.#searching ??= search().finally(() => (this.#searching = undefined)));
@@ -138,7 +138,7 @@ export class Upkeep {
     const { redis, keys } = this.#ports.store;
     const marker = keys.upkeep('adopted', name);
     if ((await redis.command('EXISTS', marker)) === 1) return;
-    for (const status of statuses) await this.#kept.adopt(status, Date.now() - this.#checkMs - this.#turnMs, signal);
+    for (const status of statuses) await this.#kept.adopt(status, Date.now() - this.#checkMs - this.#roundMs, signal);
     await redis.command('SET', marker, '1', 'PX', Math.ceil(everyMs));
   }
 

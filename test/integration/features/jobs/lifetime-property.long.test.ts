@@ -202,7 +202,7 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
     for (const { id, program } of jobs)
       expect({ hold, program, ...seen(id) }).toEqual({ hold, program, ...seen(`wait-1-${program.form}`) });
   }
-  // A stop may interrupt a turn of the upkeep, which the worker notes at the level DEBUG.
+  // A stop may interrupt a round of the upkeep, which the worker notes at the level DEBUG.
   lines.push(...stoppedLines.filter((line) => !/^DEBUG .* could not be checked$/u.test(line)));
   expect(lines.filter((line) => /is gone|are gone|could not be/u.test(line))).toEqual([]);
   const remaining = async () =>
