@@ -18,8 +18,7 @@ export async function pruneIndex(store: JobStore, backend: Backend, signal?: Abo
   let commands = 0;
   const prune = async (set: string, latestMs: number, pick: (ids: string[]) => Promise<string[]>): Promise<void> => {
     for (let offset = 0; signal?.aborted !== true;) {
-      const range = ['-inf', latestMs, 'LIMIT', offset, PAGE_SIZE] as const;
-      const ids = (await store.redis.command('ZRANGEBYSCORE', set, ...range)) as string[];
+      const ids = await oldestIds(store, set, latestMs, offset, PAGE_SIZE);
       commands += ids.length === 0 ? 1 : 2;
       if (ids.length === 0) return;
       const expired = await pick(ids);
@@ -37,6 +36,18 @@ export async function pruneIndex(store: JobStore, backend: Backend, signal?: Abo
     for (const set of sets) await prune(set, oldMs, (ids) => index.unlisted(ids));
   }
   return commands;
+}
+
+/** Returns a page of the ids that were created until `latestMs`. It reads by rank, because `LIMIT` walks past each skipped id. */
+export async function oldestIds(
+  { redis }: JobStore,
+  set: string,
+  latestMs: number,
+  offset: number,
+  count: number,
+): Promise<string[]> {
+  const flat = (await redis.command('ZRANGE', set, offset, offset + count - 1, 'WITHSCORES')) as string[];
+  return flat.filter((_, i) => i % 2 === 0 && Number(flat[i + 1]) <= latestMs);
 }
 
 /** Scans the database once, and yields for each command the keys that have one of the prefixes. */
