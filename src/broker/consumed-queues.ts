@@ -78,7 +78,7 @@ export class ConsumedQueues {
       this.sources.set(names);
       await fetcher()?.drop(this.sources.listsOf([name]));
       await membership.setQueues(names, this.sources.listsOf(names));
-      await places.requeue('parked', name, membership.instance);
+      await places.leaveParked(name, membership.instance);
       fetcher()?.wake();
     });
   }
@@ -106,7 +106,7 @@ export class ConsumedQueues {
     const { queues, keys, prioritySteps, logger } = this.#options;
     const { redis, bindings, places } = this.#parts;
     for (const queue of this.sources.consumed) {
-      const count = await places.requeue('parked', queue, instance);
+      const count = await places.leaveParked(queue, instance);
       if (count === 0) continue;
       // Not a warning: this also happens at each restart of a single worker, and a Python worker may consume the queue.
       logger.info(

@@ -75,7 +75,7 @@ export class Maintenance {
       redis,
       entries,
       instance: membership.instance,
-      requeueParked: (queue) => places.requeue('parked', queue),
+      requeueParked: (queue) => places.recoverParked(queue),
     });
     if (hasExpired && (await recovery.run()) > 0) onRestored();
     if (Leases.of(redis).areTrusted()) await afterRecovery(check);

@@ -18,6 +18,7 @@ const LASTING_KEYS = {
     'celery-taskset-meta-*': 'ttl',
     'celeriac:awaited-sweep:*': 'ttl',
     'celeriac:expiry': 'listed',
+    'celeriac:layouts': 'bounded',
     'celeriac:unattended': 'bounded',
     'celeriac:sent:*': 'ttl',
     'celeriac:python-tasks:*': 'listed',

@@ -15,6 +15,15 @@ export const SIZES = defineScript({
   reply: reply.list(reply.integer),
 });
 
+export const CHECK_UNATTENDED = defineScript({
+  file: 'broker/places/lua/check-unattended.lua',
+  call: (keys: BrokerKeys, queue: string, layout: string) => ({
+    keys: [keys.consumers(queue), keys.parked(queue), keys.layouts, keys.unattended, keys.unackedIndex],
+    args: [queue, layout],
+  }),
+  reply: reply.flag,
+});
+
 interface PageRequest {
   readonly keys: readonly string[];
   /** The cursor returned with the previous page, or '' for the first page. */

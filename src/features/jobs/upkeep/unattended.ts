@@ -2,6 +2,7 @@
  * Serves the suspended tasks of queues that have no celeriac worker. Their messages stay parked, and any worker or manager
  * checks them in place of worker/wait-gate.ts. A message whose wait has ended goes to its list, where an autoscaler
  * counts it. It stays parked if Python workers consume the queue, because they would run the task from the start.
+ * A worker that was killed has also left its other parked messages, which go to their lists when they are due.
  */
 import type { Backend } from '../../../backend/backend.ts';
 import { brokerSettings } from '../../../broker/base/settings.ts';
@@ -56,6 +57,7 @@ export function serveUnattended(ports: Ports, signal: AbortSignal): Promise<void
   const serve = async (queue: string): Promise<void> => {
     for await (const fields of fieldsWithEndedCalls(messages, ports.backend, queue)) await messages.wake(queue, fields);
     const ended: string[] = [];
+    const plain: string[] = [];
     try {
       for (let page = 0; page < MAX_PAGES && !signal.aborted; page += 1) {
         // They are postponed before their check, so that no wake-up is lost.
@@ -63,19 +65,21 @@ export function serveUnattended(ports: Ports, signal: AbortSignal): Promise<void
         await Promise.all(
           due.map(async ({ field, message }) => {
             const waits = message && waitsOf(message.envelope);
-            const task = { id: message?.taskId ?? '', headers: message?.envelope.headers ?? {}, mayBePaused: true };
+            if (message === null || waits === null) return void plain.push(field);
+            const task = { id: message.taskId ?? '', headers: message.envelope.headers, mayBePaused: true };
             // A worker decides after an error, and if the steps are not here: its app may have another result backend.
-            const isKnown = waits !== null && (await hasSteps(ports, task).catch(() => false));
+            const isKnown = await hasSteps(ports, task).catch(() => false);
             const states = isKnown ? await statesWhileWaiting(ports, task, waits).catch(() => null) : null;
             if (states === null) ended.push(field);
-            else if (waits?.untilMs != null) await messages.wake(queue, [field], (waits.untilMs - Date.now()) / 1000);
+            else if (waits.untilMs !== null) await messages.wake(queue, [field], (waits.untilMs - Date.now()) / 1000);
           }),
         );
         if (due.length === 0) break;
       }
     } finally {
-      await messages.wake(queue, ended);
+      await messages.wake(queue, [...plain, ...ended]);
     }
+    await places.requeueParked(queue, plain);
     if (ended.length > 0) await requeue(queue, ended);
   };
 
