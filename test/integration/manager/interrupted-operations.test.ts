@@ -178,8 +178,9 @@ test('a scheduled job keeps its ETA after a pause and resume', async () => {
 test('the pause flag of a waiting job lasts as long as the job, even if another program set it', async () => {
   const id = await manager.createJob('t.add', { args: [1, 2], countdown: 30 * DAY });
   await manager.pauseJob(id);
-  expect(await ttl(store.keys.pause(id))).toBeGreaterThan(30 * DAY);
-  expect(await ttl(store.keys.checkpoint(id))).toBeGreaterThan(30 * DAY);
+  expect(await ttl(store.keys.pause(id))).toBe(-1);
+  expect(await ttl(store.keys.checkpoint(id))).toBe(-1);
+  expect(await ttl(store.keys.record(id))).toBe(-1);
   const theirs = await manager.createJob('t.add', { args: [1, 2] });
   await port.command('SET', store.keys.pause(theirs), '1', 'EX', DAY);
   const held = await pausedJob(null);

@@ -117,8 +117,8 @@ export class KeptJobs {
   ): Promise<void> {
     const { keys } = this.#store;
     const { id, record, meta } = job;
-    // The keys of a Python worker's job were never kept, so a missing TTL is its owner's choice.
-    if (record === null && meta !== null) return this.#apply([{ job, keys: [], seconds }]);
+    // The keys of a Python worker's job were never kept, so a missing TTL is its owner's choice. Only celeriac writes a journal.
+    if (record === null && meta !== null) return this.#apply([{ job, keys: [keys.results(id)], seconds }]);
     const own = [keys.record(id), keys.meta(id), keys.results(id), keys.checkpoint(id), keys.pause(id)];
     // The state PAUSED has no TTL. Any other state is governed by `result_expires`.
     const wasPaused = record?.hasEnded === false && (record.shelvedAt ?? record.resumedAs) !== null;

@@ -1,14 +1,16 @@
 /**
  * Ends the kept jobs whose message is gone. A message in `unacked` proves that its job lives, but nothing proves a loss.
  * So the other jobs are collected, and share one search of all queues. A search can miss a message that moves, and a job
- * fails only if two have missed it with no start in between. If the message turns up after all, the job goes on.
+ * fails only if two have missed it with no start in between. If anything could hide the message, the job gets a day. If the
+ * message turns up after all, the job goes on.
  */
 import { createHash } from 'node:crypto';
 import { boundQueues } from '../../../broker/admin/bound-queues.ts';
 import { BrokerKeys } from '../../../broker/base/keys.ts';
 import { brokerSettings, type BrokerSettings } from '../../../broker/base/settings.ts';
-import { createdAtMs, mayBeAlive } from '../../../broker/places/members.ts';
+import { createdAtMs, type Member } from '../../../broker/places/members.ts';
 import { Places } from '../../../broker/places/places.ts';
+import { UNRESPONSIVE } from '../../../broker/places/python-consumers.ts';
 import type { Config } from '../../../config/config.ts';
 import { IllegalStateError } from '../../../errors.ts';
 import type { Logger } from '../../../log.ts';
@@ -16,12 +18,12 @@ import { toWireException } from '../../../protocol/exceptions.ts';
 import { FAILURE } from '../../../protocol/states.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { CANCELLED, closeJob, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from '../store/ending.ts';
-import type { KeptJob, KeptJobs } from './lifetime.ts';
 import { Members } from '../store/members.ts';
 import { FIELD, type MessageRecord } from '../store/record.ts';
 import { continuedJobs, ownerOf } from '../store/resume-links.ts';
 import { readStatus } from '../store/status.ts';
 import { nowIso, type StoredJob } from '../store/store.ts';
+import type { KeptJob, KeptJobs } from './lifetime.ts';
 
 export interface LostJobsPorts extends IdleJobPorts {
   readonly broker: RedisPort;
@@ -34,6 +36,9 @@ const PAGE_SIZE = 100;
 const PAUSE_MS_PER_MESSAGE = 20;
 /** A job gets this long to end if its message may be where no search can see it. */
 const UNKNOWN_MS = 86_400_000;
+
+/** Tells whether a search can miss a message of this queue. Only that of a suspended job is known: a retry may go to any. */
+type MayHide = (queue: string | undefined) => boolean;
 
 export class LostJobs {
   readonly #ports: LostJobsPorts;
@@ -87,12 +92,7 @@ export class LostJobs {
   /** Notes for the next search those of the jobs whose message is not evidently there. */
   async check(living: readonly KeptJob[]): Promise<void> {
     const { redis, keys } = this.#ports.store;
-    // This process would see the parked message of a job with another layout, and must not take the job over. But an id of
-    // 1.3.0 does not name `unacked`, so such a job belongs to the layout that has its parked message.
-    const mayBeOwn = ({ record }: KeptJob): boolean =>
-      !record?.broker?.startsWith(`${this.#serverId}-`) ||
-      (record.waiting?.parked !== undefined && this.brokerId.startsWith(record.broker));
-    const jobs = living.filter((job) => !this.isForeign(job) || mayBeOwn(job));
+    const jobs = living.filter((job) => !this.isForeign(job) || this.#mayTakeOver(job));
     const alive = await this.#evidentlyAlive(jobs);
     await this.#found(jobs.filter(({ id }) => alive.has(id)));
     // The message of another broker's job may have been migrated to this one, but only if it is missing there.
@@ -126,8 +126,6 @@ export class LostJobs {
     const places = new Places(broker, this.#settings);
     const members = await places.members();
     const consumed = members.flatMap(({ queues }) => queues);
-    // Only celeriac workers discover Python workers, and that takes a moment.
-    const isWatched = members.some((each) => mayBeAlive(each) && Date.now() - createdAtMs(each) >= intervalMs);
     const queues = [...new Set([...consumed, ...(await boundQueues(broker, this.#settings.keys, config))])];
     const size = Object.values(await places.countAll(queues)).reduce((sum, count) => sum + count);
     await redis.command('PEXPIRE', marker, Math.max(intervalMs, size * PAUSE_MS_PER_MESSAGE));
@@ -135,6 +133,7 @@ export class LostJobs {
       signal.throwIfAborted();
       if (place !== 'dead-letter') unseen.delete(taskId as string);
     }
+    const mayHide = await this.#hidingPlaces(members, intervalMs);
     for (let from = 0; from < ids.length; from += PAGE_SIZE) {
       signal.throwIfAborted();
       const jobs = (await this.#kept.read(ids.slice(from, from + PAGE_SIZE))).filter(needsMessage);
@@ -142,7 +141,7 @@ export class LostJobs {
       const isMissing = ({ id }: KeptJob): boolean => unseen.has(id) && !alive.has(id);
       await this.#found(jobs.filter((job) => !isMissing(job)));
       for (const job of jobs.filter(isMissing))
-        await this.#missed(job, intervalMs, isWatched).catch((error: unknown) =>
+        await this.#missed(job, intervalMs, mayHide).catch((error: unknown) =>
           logger.warn(`Job ${job.id} has no message, but could not be ended`, { error }),
         );
     }
@@ -168,6 +167,17 @@ export class LostJobs {
     return record?.broker === this.brokerId || record?.broker === `${this.#addressId}-${this.#layout}`;
   }
 
+  /** Returns true if a job that names another id becomes this one's when its message is found here. */
+  #mayTakeOver({ record }: StoredJob): boolean {
+    const broker = record?.broker ?? '';
+    const layout = broker.slice(broker.indexOf('-') + 1);
+    if (layout === this.#layout) return true;
+    // An id of 1.3.0 does not name `unacked`, so its job belongs to the layout that has the parked message.
+    if (this.#layout.startsWith(`${layout}-`) && record?.waiting?.parked !== undefined) return true;
+    // A process with another layout may see the message too. That is a migration only if its own broker has missed it.
+    return !broker.startsWith(`${this.#serverId}-`) && record?.missingSinceMs != null;
+  }
+
   isForeign(job: StoredJob): boolean {
     return job.record?.broker != null && !this.#isOwn(job);
   }
@@ -183,7 +193,7 @@ export class LostJobs {
     await this.#kept.keep(changed);
   }
 
-  async #missed(job: KeptJob, intervalMs: number, isWatched: boolean): Promise<void> {
+  async #missed(job: KeptJob, intervalMs: number, mayHide: MayHide): Promise<void> {
     const { store, backend, broker } = this.#ports;
     const { id, meta, record } = job;
     if (this.isForeign(job)) return;
@@ -214,22 +224,27 @@ export class LostJobs {
     // It may be in an `unacked` of another name. If not, the queue's workers remove this entry when it is due.
     if (parked && (await broker.command('ZSCORE', this.#settings.keys.parked(parked.queue), parked.field)) !== null)
       return;
-    if (missingMs < UNKNOWN_MS && (!isWatched || (await this.#mayBeUnseen(parked?.queue)))) return;
+    if (missingMs < UNKNOWN_MS && mayHide(parked?.queue)) return;
     await failLostJob(this.#ports, id, message, 'is gone, for example because its queue was purged');
   }
 
-  /**
-   * Returns true if a message may be on another server of the URL, or with a Python worker, which shows nothing of a task
-   * that it runs, and may not reply meanwhile.
-   *
-   * @param queue - known only for a suspended job. A retry may have gone to any queue
-   */
-  async #mayBeUnseen(queue: string | undefined): Promise<boolean> {
+  /** A message may be on another server of the URL, or with a Python worker, which shows nothing of a task that it runs. */
+  async #hidingPlaces(members: readonly Member[], intervalMs: number): Promise<MayHide> {
+    const { broker } = this.#ports;
     const { keys, target } = this.#settings;
-    if (target.servers.length > 1) return true;
+    // Only celeriac workers discover Python workers, and that takes a moment.
+    const watched = members
+      .filter((member) => member.liveness === 'alive' && Date.now() - createdAtMs(member) >= intervalMs)
+      .flatMap(({ queues }) => queues);
+    if (watched.length === 0 || target.servers.length > 1) return () => true;
+    // A worker that has not replied may consume any queue. Python's solo pool is silent while it runs a task.
+    const silentUntil = await Promise.all(
+      [...new Set(watched)].map((queue) => broker.command('ZSCORE', keys.workers(queue), UNRESPONSIVE)),
+    );
+    if (silentUntil.some((seconds) => Number(seconds) * 1000 > Date.now())) return () => true;
     const since = (Date.now() - UNKNOWN_MS) / 1000;
-    const python = (await this.#ports.broker.command('ZRANGEBYSCORE', keys.pythonQueues, since, '+inf')) as string[];
-    return queue === undefined ? python.length > 0 : python.includes(queue);
+    const python = new Set((await broker.command('ZRANGEBYSCORE', keys.pythonQueues, since, '+inf')) as string[]);
+    return (queue) => (queue === undefined ? python.size > 0 : python.has(queue));
   }
 }
 

@@ -9,11 +9,11 @@ import { periodic } from '../../../util/async/periodic.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
 import { lastSuccessor } from '../store/current-job.ts';
 import { VALUE_COUNT } from '../store/journal-fields.ts';
+import type { JobStatus } from '../store/status.ts';
+import { parseTimestamp } from '../store/store.ts';
 import { KeptJobs, type KeptJob } from './lifetime.ts';
 import { LostJobs, needsMessage, type LostJobsPorts } from './lost-jobs.ts';
 import { Renewals } from './renewals.ts';
-import type { JobStatus } from '../store/status.ts';
-import { parseTimestamp } from '../store/store.ts';
 
 const MAX_ROUND_SECONDS = 60;
 const MIN_ROUND_SECONDS = 0.25;
@@ -163,10 +163,12 @@ export class Upkeep {
   async #check(job: KeptJob, renewals: Renewals): Promise<boolean> {
     const { id, record } = job;
     if (record?.resumedAs != null) {
-      const leadsOn = await this.#checkFormerId(job);
-      // The successor's first check is due only a whole interval after the resume, which would leave its chords a gap.
-      if (leadsOn && !record.hasEnded) await renewals.addChords(job);
-      return leadsOn;
+      const successor = await this.#checkFormerId(job);
+      if (successor === null) return false;
+      // The successor's first check is due only a whole interval after the resume, which would double the gap between two renewals.
+      await renewals.addChildren(successor);
+      if (!record.hasEnded) await renewals.addChords(job);
+      return true;
     }
     if (record?.hasEnded === true) {
       if (record.endedAs !== 'failed' || !(await renewals.addChildren(id))) await this.#kept.release(job);
@@ -197,7 +199,8 @@ export class Upkeep {
     return (isFlagged && further === null) || (await redis.command('HEXISTS', keys.results(id), VALUE_COUNT)) === 1;
   }
 
-  async #checkFormerId(job: KeptJob): Promise<boolean> {
+  /** Returns the id of the last successor if that can go on. Otherwise it releases the job, and returns null. */
+  async #checkFormerId(job: KeptJob): Promise<string | null> {
     const { store } = this.#ports;
     const { last, isSent } = await lastSuccessor(store, job);
     const { record } = last;
@@ -207,13 +210,13 @@ export class Upkeep {
     if (record === null ? await isComing() : !record.hasEnded) {
       // A manager of an earlier release has not added the successor.
       if (isSent) await this.#kept.add([last.id], Date.now());
-      return true;
+      return last.id;
     }
-    if (record?.endedAs === 'failed') return true;
+    if (record?.endedAs === 'failed') return last.id;
     // The successor has expired or was deleted, so a failed job has only the rest of its own retention.
     const endedMs = record === null ? parseTimestamp(job.record?.endedAt) : null;
     const elapsed = Math.floor((Date.now() - (endedMs ?? Date.now())) / 1000);
     await this.#kept.release(job, Math.max(1, store.keys.settings.metaSeconds - elapsed));
-    return false;
+    return null;
   }
 }

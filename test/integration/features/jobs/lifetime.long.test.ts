@@ -1,28 +1,37 @@
 /** A job keeps what it needs for as long as it lives, fails visibly if something is gone, and leaves nothing behind. */
 import { describe, expect, test } from '@jest/globals';
+import { Redis } from 'ioredis';
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Celeriac, chord, group, JobManager } from '../../../../src/index.ts';
+import { Celeriac, chord, group, Ignore, JobManager } from '../../../../src/index.ts';
 import { brokerSettings } from '../../../../src/broker/base/settings.ts';
+import { createdAtMs } from '../../../../src/broker/places/members.ts';
 import { Places } from '../../../../src/broker/places/places.ts';
 import { jobKeysAt } from '../../../../src/features/jobs/store/keys.ts';
 import { JobStore } from '../../../../src/features/jobs/store/store.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
 import { TestCluster } from '../../../support/cluster.ts';
-import { autoClose, useRedis } from '../../../support/fixture.ts';
+import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { releasedCheckout, whyNotReleased } from '../../../support/released.ts';
+import { releasedCheckout, RELEASES, whyNotReleased } from '../../../support/released.ts';
 import { makeDue } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
+import { checkTwice } from '../../../support/upkeep.ts';
 import { testWorker } from '../../../support/worker.ts';
 
 const server = useRedis();
 const root = join(import.meta.dirname, '../../../..');
 const JOB = { bind: true, job: true } as const;
-/** The shortest lifetime sets the pace of the upkeep. The tests that use this one do not finish a chord. */
-const QUICK = { resultChordExpires: 2 };
+/**
+ * The shortest lifetime sets the pace of the upkeep. The tests that use this one do not finish a chord. A worker that is
+ * late with one reply could hide a message until the next discovery, so that is frequent too.
+ */
+const QUICK = { resultChordExpires: 2, celeriacNeighbourMemory: 4 };
+const OTHER_UNACKED = { unacked_key: 'shop_unacked', unacked_index_key: 'shop_unacked_index' };
+const OTHER_PRIORITIES = { priority_steps: [0, 5], sep: ':' };
+const DAY = 86_400;
 const RELEASE = '90501a5';
 
 async function open(settings: Record<string, unknown> = {}, url = server.freshDb()) {
@@ -59,15 +68,17 @@ async function open(settings: Record<string, unknown> = {}, url = server.freshDb
   const ownTtls = (id: string) => ttls(keys.record(id), keys.meta(id), keys.checkpoint(id), keys.results(id));
   const is = (id: string, status: string) =>
     until(`${id} to be ${status}`, async () => (await manager.findJob(id))?.status === status);
-  const waits = (id: string) =>
+  const waits = (id: string, queue = 'celery') =>
     until(`${id} to be parked`, async () => {
       const waiting = JSON.parse(String(await redis.command('HGET', keys.record(id), 'waiting'))) as {
         parked?: { field: string };
       } | null;
-      return (await app.broker.command('ZSCORE', brokerKeys.parked('celery'), waiting?.parked?.field ?? '')) !== null;
+      return (await app.broker.command('ZSCORE', brokerKeys.parked(queue), waiting?.parked?.field ?? '')) !== null;
     });
   return {
     ...{ app, define, manager, backend, redis, keys, brokerKeys, lines, done, broken, order, ttls, ownTtls, is, waits },
+    places: new Places(app.broker, brokerSettings(app.config, 'write')),
+    listed: (list: string) => until(`a message in ${list}`, async () => (await app.broker.command('LLEN', list)) === 1),
     async work(...queues: string[]) {
       const own = newApp();
       for (const definition of definitions) definition(own);
@@ -75,9 +86,9 @@ async function open(settings: Record<string, unknown> = {}, url = server.freshDb
       await worker.start();
       return worker;
     },
-    async waitingOrder() {
-      const id = await manager.createJob('order');
-      await waits(id);
+    async waitingOrder(options: { queue?: string; priority?: number } = {}) {
+      const id = await manager.createJob('order', options);
+      await waits(id, options.queue);
       return id;
     },
     async approve(id: string, as = id) {
@@ -153,6 +164,28 @@ describe('an unfinished job', () => {
     for (const key of chordKeys) await redis.command('EXPIRE', key, 100);
     await manager.start();
     await until('the renewal', async () => (await shop.ttls(...chordKeys)).some((ttl) => ttl > 500));
+  });
+
+  test('keeps the result of its child between a resume and the first check of its successor', async () => {
+    const shop = await open();
+    const { app, backend, keys, manager, redis } = shop;
+    shop.define((each) =>
+      each.task('parent', JOB, (task) => task.call('render', each.signature('render', { queue: 'backlog' }))),
+    );
+    const worker = await shop.work();
+    const id = await manager.createJob('parent');
+    await shop.waits(id);
+    const taskId = (await manager.getJob(id)).waiting?.steps[0]?.taskId as string;
+    await manager.pauseJob(id);
+    await until('the pause', async () => (await manager.getJob(id)).state === 'PAUSED');
+    await worker.stop();
+    await redis.command('ZADD', keys.index('kept'), Date.now() + 600_000, await manager.resumeJob(id));
+    await backend.store({ taskId, state: 'SUCCESS', result: 1, traceback: null });
+    await redis.command('EXPIRE', backend.metas.key(taskId), 100);
+    await redis.command('ZADD', keys.index('kept'), 1, id);
+    await manager.start();
+    await until('the renewal', async () => Number(await redis.command('TTL', backend.metas.key(taskId))) > 500);
+    expect(await app.broker.command('LLEN', 'celery')).toBe(1);
   });
 
   test('that has failed keeps the results of its children, and the steps of the failed one', async () => {
@@ -231,14 +264,57 @@ test('a job that has not started keeps a value or a pause request for as long as
   ]);
   await manager.sendToJob(approved, 'approval', 'yes');
   await manager.pauseJob(paused);
-  await manager.start();
   const needed = [keys.record(approved), keys.results(approved), keys.record(paused), keys.pause(paused)];
-  await until('the keys to be kept', async () => (await ttls(...needed)).every((ttl) => ttl === -1));
+  expect(await ttls(...needed)).toEqual([-1, -1, -1, -1]);
+  await checkTwice(shop.app, 25);
+  expect(await ttls(...needed)).toEqual([-1, -1, -1, -1]);
   expect(await ttls(keys.record(untouched))).not.toEqual([-1]);
   await shop.work();
   await shop.is(approved, 'completed');
   await manager.cancelJob(paused);
   await Promise.all([approved, paused].map(shop.released));
+});
+
+test('a scheduled job whose pause is withdrawn expires again, but only after its ETA', async () => {
+  const shop = await open();
+  const { keys, manager } = shop;
+  const id = await manager.createJob('order', { countdown: 30 * DAY });
+  await manager.pauseJob(id);
+  await shop.redis.command('DEL', keys.pause(id));
+  await checkTwice(shop.app, 1);
+  expect(Math.min(...(await shop.ttls(keys.record(id), keys.meta(id))))).toBeGreaterThan(36 * DAY);
+});
+
+test('a job that throws Ignore gets its TTL once, and later checks do not extend it', async () => {
+  const shop = await open();
+  const { app, keys, manager, redis } = shop;
+  shop.define((each) =>
+    each.task('ignores', JOB, async (task) => {
+      await task.step('look', () => 1);
+      throw new Ignore();
+    }),
+  );
+  const worker = await shop.work();
+  const id = await manager.createJob('ignores');
+  await until('the run', () => redis.command('HEXISTS', keys.record(id), 'ignored'));
+  await worker.stop();
+  await checkTwice(app, 1);
+  await shop.released(id);
+  for (const key of [keys.record(id), keys.meta(id), keys.checkpoint(id), keys.results(id)])
+    await redis.command('EXPIRE', key, 1000);
+  await checkTwice(app, 1);
+  for (const ttl of await shop.ownTtls(id)) expect(ttl > 0 && ttl <= 1000).toBe(true);
+});
+
+test("the keys of a Python worker's job get no TTL if they had none", async () => {
+  const shop = await open();
+  const { keys, redis } = shop;
+  const theirs = [keys.meta('theirs'), keys.checkpoint('theirs'), keys.pause('theirs')] as const;
+  await redis.command('MSET', theirs[0], '{"task_name": "order", "status": "paused"}', theirs[1], '{}', theirs[2], '1');
+  await redis.command('ZADD', keys.index('status', 'paused'), Date.now(), 'theirs');
+  await checkTwice(shop.app, 25);
+  expect(await shop.ttls(...theirs)).toEqual([-1, -1, -1]);
+  expect(await redis.command('EXISTS', keys.index('kept'))).toBe(0);
 });
 
 describe('the first id', () => {
@@ -284,8 +360,9 @@ describe('a job whose message is gone', () => {
   ])('fails without a manager, and is resumed from its steps %s', async (_where, urlOf, options) => {
     const prefixes = { brokerTransportOptions: options, resultBackendTransportOptions: options };
     const shop = await open({ ...QUICK, ...prefixes }, await urlOf());
-    await shop.work();
+    const worker = await shop.work();
     const id = await shop.waitingOrder();
+    expect(await shop.app.broker.command('HKEYS', shop.brokerKeys.layouts)).toEqual(['celery']);
     await shop.loseMessages();
     await shop.is(id, 'failed');
     expect((await shop.manager.getJob(id)).error?.message).toContain(`The message of job ${id} is gone`);
@@ -293,6 +370,53 @@ describe('a job whose message is gone', () => {
     await shop.released(id);
     expect(shop.done).toEqual(['charge']);
     expect(shop.lines.filter((line) => line.includes('could not be'))).toEqual([]);
+
+    const parked = await shop.waitingOrder();
+    await worker.stop();
+    await shop.manager.sendToJob(parked, 'approval', 'yes');
+    await shop.manager.start();
+    await shop.listed(shop.brokerKeys.list('celery', 0));
+    await until('the marks to go', async () => {
+      const { layouts, unattended } = shop.brokerKeys;
+      return (await shop.app.broker.command('EXISTS', layouts, unattended)) === 0;
+    });
+  });
+
+  test('fails only after a day while no celeriac worker can discover Python workers', async () => {
+    const shop = await open();
+    const worker = await shop.work();
+    const id = await shop.waitingOrder();
+    await worker.stop();
+    await shop.loseMessages();
+    await checkTwice(shop.app, 23);
+    expect(await shop.manager.getJob(id)).toMatchObject({ status: 'running' });
+    await checkTwice(shop.app, 25);
+    expect((await shop.manager.getJob(id)).error?.message).toContain(`The message of job ${id} is gone`);
+  });
+
+  test.each(['has replied', 'is silent'])('fails only after a day beside a Python worker that %s', async (how) => {
+    const url = server.freshDb();
+    const [shop, quick] = await Promise.all([open({}, url), open(QUICK, url)]);
+    if (how === 'has replied')
+      await shop.app.broker.command('ZADD', shop.brokerKeys.pythonQueues, Date.now() / 1000, 'celery');
+    else {
+      const python = new Redis(url, { protocol: 2 });
+      onCleanup(() => python.disconnect());
+      await python.psubscribe(`/${new URL(url).pathname.slice(1)}.celery.pidbox`);
+    }
+    await shop.work();
+    const id = await shop.waitingOrder();
+    await shop.loseMessages();
+    await until('the discovery', async () => {
+      const isOld = (await shop.places.members()).every((member) => Date.now() - createdAtMs(member) > 2000);
+      return (
+        isOld && (how === 'has replied' || shop.app.broker.command('ZSCORE', shop.brokerKeys.workers('celery'), '?'))
+      );
+    });
+    await checkTwice(quick.app, 23);
+    expect(await shop.manager.getJob(id)).toMatchObject({ status: 'running' });
+    await checkTwice(quick.app, 25);
+    expect(await shop.manager.getJob(id)).toMatchObject({ status: 'failed' });
   });
 
   test('is not mistaken for one that retries, waits in a list, was replaced, or belongs to another broker', async () => {
@@ -323,9 +447,9 @@ describe('a job whose message is gone', () => {
     for (const id of ids) expect(await manager.getJob(id)).not.toMatchObject({ status: 'failed' });
   });
 
-  test('is not mistaken for one in a list that a manager with other priority steps does not know', async () => {
+  test('is not failed by an app with other priority steps, which cannot see the list that has it', async () => {
     const url = server.freshDb();
-    const shop = await open({ brokerTransportOptions: { priority_steps: [0, 5], sep: ':' } }, url);
+    const shop = await open({ brokerTransportOptions: OTHER_PRIORITIES }, url);
     const other = await open(QUICK, url);
     const worker = await shop.work();
     const id = await shop.manager.createJob('order', { priority: 5 });
@@ -337,9 +461,8 @@ describe('a job whose message is gone', () => {
     await new Places(shop.app.broker, brokerSettings(shop.app.config, 'write')).requeueParked('celery', fields);
     expect(await shop.app.broker.command('LLEN', 'celery:5')).toBe(1);
     // This one is lost later than the first could be.
-    const otherWorker = await other.work();
+    await other.work();
     const lost = await other.waitingOrder();
-    await otherWorker.stop();
     await other.loseMessages();
     await other.is(lost, 'failed');
     expect(await shop.manager.getJob(id)).toMatchObject({ status: 'running' });
@@ -347,7 +470,7 @@ describe('a job whose message is gone', () => {
 
   test('fails even if another app always checks it first', async () => {
     const url = server.freshDb();
-    const shop = await open({ resultChordExpires: 8 }, url);
+    const shop = await open({ ...QUICK, resultChordExpires: 8 }, url);
     const other = await open({ resultChordExpires: 1, brokerUrl: server.freshDb() }, url);
     await Promise.all([shop.work(), other.manager.start()]);
     const id = await shop.waitingOrder();
@@ -456,6 +579,96 @@ describe('when the last worker stops', () => {
   });
 });
 
+test('when the last worker is killed, a manager lists its due messages, and plain ones also for Python', async () => {
+  const url = server.freshDb();
+  const shop = await open({ ...QUICK, celeriacLeaseSeconds: 2 }, url);
+  const { app, brokerKeys, manager } = shop;
+  const options = { app: join(root, 'test/fixtures/apps/order.mjs'), env: { CELERIAC_LEASE_SECONDS: '2' } };
+  const worker = await startWorker({ broker: url }, { ...options, args: ['-Q', 'celery,scheduled'] });
+  await manager.createJob('order', { queue: 'scheduled', countdown: 600 });
+  const id = await shop.waitingOrder();
+  await until('the ETA message', () => app.broker.command('EXISTS', brokerKeys.parked('scheduled')));
+  await worker.kill();
+  await app.broker.command('ZADD', brokerKeys.pythonQueues, Date.now() / 1000, 'scheduled');
+  await makeDue(app.broker, 'scheduled');
+  await manager.sendToJob(id, 'approval', 'yes');
+  await manager.start();
+  await Promise.all(['celery', 'scheduled'].map(shop.listed));
+  await shop.work();
+  await shop.is(id, 'completed');
+  expect([await app.broker.command('GET', 'charges'), shop.done]).toEqual(['1', []]);
+});
+
+describe('an app that shares the database, or a manager without the app,', () => {
+  test.each([
+    ['unacked', OTHER_UNACKED],
+    ['priority lists', OTHER_PRIORITIES],
+  ])('neither fails nor moves a waiting job with other names for %s', async (_names, brokerTransportOptions) => {
+    const url = server.freshDb();
+    const shop = await open({ ...QUICK, brokerTransportOptions }, url);
+    const other = await open(QUICK, url);
+    const workers = await Promise.all([shop.work(), other.work('other')]);
+    const [id, theirs] = await Promise.all([
+      shop.waitingOrder({ priority: 5 }),
+      other.waitingOrder({ queue: 'other' }),
+    ]);
+    await Promise.all(workers.map((worker) => worker.stop()));
+    await shop.manager.sendToJob(id, 'approval', 'yes');
+    const parked = () => shop.app.broker.command('ZRANGE', shop.brokerKeys.parked('celery'), 0, -1, 'WITHSCORES');
+    const before = await parked();
+
+    expect(await other.places.unattendedQueues()).toEqual(['other']);
+    expect(await other.places.recoverParked('celery')).toBe(0);
+    await checkTwice(other.app, 25);
+    await other.manager.sendToJob(theirs, 'approval', 'yes');
+    await other.manager.start();
+    await other.listed('other');
+    expect([await parked(), (await shop.manager.getJob(id)).status]).toEqual([before, 'running']);
+
+    await shop.manager.start();
+    await until('the move', async () => (await shop.places.count(['celery'])).get('celery')?.queued === 1);
+    await shop.work();
+    await shop.is(id, 'completed');
+  });
+
+  test('does not take over a job that it can see, and that has named the broker by another address', async () => {
+    const url = server.freshDb();
+    const shop = await open({ brokerTransportOptions: OTHER_PRIORITIES }, url);
+    const other = await open({ brokerUrl: url.replace('127.0.0.1', 'localhost') }, url);
+    const worker = await shop.work();
+    const id = await shop.waitingOrder({ priority: 5 });
+    await worker.stop();
+    await checkTwice(other.app, 25);
+    await shop.places.requeueParked('celery', (await shop.app.broker.command('HKEYS', 'unacked')) as string[]);
+    await checkTwice(other.app, 25);
+    expect(await shop.manager.getJob(id)).toMatchObject({ status: 'running' });
+  });
+
+  test('does not postpone an approval that is in another result backend', async () => {
+    const url = server.freshDb();
+    const shop = await open({ resultBackend: server.freshDb() }, url);
+    const other = await open(QUICK, url);
+    const worker = await shop.work();
+    const id = await shop.waitingOrder();
+    await worker.stop();
+    await shop.manager.sendToJob(id, 'approval', 'yes');
+    await other.work('other');
+    await shop.listed('celery');
+    await shop.work();
+    await shop.is(id, 'completed');
+  });
+});
+
+test('a queue is served in the new layout once a worker with changed priority steps has left it', async () => {
+  const url = server.freshDb();
+  const [before, after] = await Promise.all([open({}, url), open({ brokerTransportOptions: OTHER_PRIORITIES }, url)]);
+  const worker = await before.work();
+  await before.waitingOrder();
+  await worker.stop();
+  await (await after.work()).stop();
+  expect([await before.places.unattendedQueues(), await after.places.unattendedQueues()]).toEqual([[], ['celery']]);
+});
+
 test('the keys of a job get their TTL if a revoke or a Python manager has ended it', async () => {
   const shop = await open(QUICK);
   const { app, manager, keys, redis, backend } = shop;
@@ -504,6 +717,40 @@ test('the keys of a job get their TTL if a revoke or a Python manager has ended 
     expect([await shop.redis.command('GET', 'charges'), shop.done]).toEqual(['2', ['charge']]);
     await shop.work();
     await Promise.all([kept, fresh].map(shop.released));
+  },
+  240_000,
+);
+
+((await whyNotReleased(RELEASES[7])) === undefined ? test : test.skip).each([
+  ['usual', {}],
+  ['other', OTHER_UNACKED],
+])(
+  'jobs that 1.3.0 has suspended with the %s names for unacked are served after the upgrade, and fail only if lost',
+  async (names, brokerTransportOptions) => {
+    const checkout = await releasedCheckout(RELEASES[7]);
+    const module = join(checkout, 'order.mjs');
+    copyFileSync(join(root, 'test/fixtures/apps/order.mjs'), module);
+    const url = server.freshDb();
+    const shop = await open({ ...QUICK, brokerTransportOptions }, url);
+    const withoutApp = await open({}, url);
+    const env = { CELERY_BROKER_TRANSPORT_OPTIONS: JSON.stringify(brokerTransportOptions) };
+    const old = await startWorker({ broker: url }, { checkout, app: module, env });
+    const [approved, lost] = [await shop.waitingOrder(), await shop.waitingOrder()];
+    await old.stop();
+
+    expect(await withoutApp.places.unattendedQueues()).toEqual(names === 'usual' ? ['celery'] : []);
+    for (const { app } of [withoutApp, shop, withoutApp]) await checkTwice(app, 25);
+    for (const id of [approved, lost]) expect(await shop.manager.getJob(id)).toMatchObject({ status: 'running' });
+    await shop.manager.sendToJob(approved, 'approval', 'yes');
+    await shop.manager.start();
+    await shop.listed('celery');
+    await shop.manager.close();
+    await shop.loseMessages();
+    await checkTwice(shop.app, 25);
+    expect(await shop.manager.getJob(lost)).toMatchObject({ status: 'failed' });
+    await shop.work();
+    await shop.is(approved, 'completed');
+    expect([await shop.redis.command('GET', 'charges'), shop.done]).toEqual(['2', []]);
   },
   240_000,
 );

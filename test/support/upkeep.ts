@@ -1,0 +1,26 @@
+/** Runs the upkeep of jobs on demand, so that a test waits neither for its intervals nor for a day to pass. */
+import { openJobStore } from '../../src/features/jobs/store/open-store.ts';
+import { FIELD } from '../../src/features/jobs/store/record.ts';
+import type { JobStore } from '../../src/features/jobs/store/store.ts';
+import { Upkeep } from '../../src/features/jobs/upkeep/upkeep.ts';
+import type { Celeriac } from '../../src/index.ts';
+
+/** Checks every kept job twice, as a manager of `app` would. The second search takes place `hours` after the first. */
+export async function checkTwice(app: Celeriac, hours: number): Promise<void> {
+  const store = (await openJobStore(app)) as JobStore;
+  const { redis, keys } = store;
+  const { broker, config, logger } = app;
+  const upkeep = new Upkeep({ store, backend: await app.backend(), broker, config, logger, follow: async () => {} });
+  const { signal } = new AbortController();
+  for (let search = 0; search < 2; search += 1) {
+    for (const id of (await redis.command('ZRANGE', keys.index('kept'), 0, -1)) as string[]) {
+      await redis.command('ZADD', keys.index('kept'), 'XX', 1, id);
+      if (search > 0 && (await redis.command('HEXISTS', keys.record(id), FIELD.missingSince)) === 1)
+        await redis.command('HSET', keys.record(id), FIELD.missingSince, Date.now() - hours * 3_600_000);
+    }
+    for (const kind of ['turn', 'searched', 'adopted'] as const)
+      await store.delete(...((await redis.command('KEYS', keys.upkeep(kind, '*'))) as string[]));
+    await upkeep.round(signal);
+    await upkeep.search(signal);
+  }
+}
