@@ -2,11 +2,13 @@
  * A generated job has the same outcome and effects, whether it is held up for a second or for several times every
  * lifetime, and none of its keys remains after its retention. CELERIAC_TEST_SEED selects other jobs.
  */
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac, chain, chord, JobManager, type TaskContext } from '../../../../src/index.ts';
+import { Renewals } from '../../../../src/features/jobs/upkeep/renewals.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
-import { autoClose, useRedis } from '../../../support/fixture.ts';
+import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { seededRandom, type Random } from '../../../support/random.ts';
 import { until } from '../../../support/until.ts';
@@ -45,8 +47,43 @@ function randomPart(random: Random, depth: number): Part {
   return { kind: random.pick(['sequence', 'all', 'nested', 'list'] as const), parts };
 }
 
+/**
+ * Records when the results of each job's children are renewed. A gap of LIFETIME loses one, and a stall of the event loop
+ * tells whether the machine or the upkeep has caused it. Returns a function that describes both.
+ */
+function watchRenewals(): () => string {
+  const startedAt = Date.now();
+  const stalls = monitorEventLoopDelay();
+  const parents = new WeakMap<Renewals, string[]>();
+  const times = new Map<string, number[]>();
+  const { addChildren, renew } = Object.getOwnPropertyDescriptors(Renewals.prototype);
+  jest.spyOn(Renewals.prototype, 'addChildren').mockImplementation(async function (this: Renewals, id) {
+    const hasChildren = (await addChildren.value?.call(this, id)) === true;
+    if (hasChildren) parents.set(this, [...(parents.get(this) ?? []), id]);
+    return hasChildren;
+  });
+  jest.spyOn(Renewals.prototype, 'renew').mockImplementation(async function (this: Renewals) {
+    await renew.value?.call(this);
+    for (const id of parents.get(this) ?? []) times.set(id, [...(times.get(id) ?? []), Date.now() - startedAt]);
+  });
+  stalls.enable();
+  onCleanup(() => {
+    stalls.disable();
+    jest.restoreAllMocks();
+  });
+  return () =>
+    [
+      `Results expire after ${LIFETIME * 1000} ms. The longest stall of the event loop took ${Math.round(stalls.max / 1e6)} ms.`,
+      ...[...times].map(([id, all]) => {
+        const gaps = all.slice(1).map((time, i) => time - (all[i] as number));
+        return `${id}: renewed from ${all[0]} to ${all.at(-1)} ms, with gaps of ${gaps.join(', ')}`;
+      }),
+    ].join('\n');
+}
+
 test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (seed ${seed})`, async () => {
   const url = server.freshDb();
+  const describeRenewals = watchRenewals();
   const lines: string[] = [];
   const newApp = (log = lines): Celeriac => {
     const created = new Celeriac('lifetime', { brokerUrl: url, resultBackend: url, ...LIFETIMES });
@@ -194,13 +231,16 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
     });
   }
 
-  await Promise.all(groups.map(play)).catch((cause: unknown) => {
-    throw new Error(lines.filter((line) => /^(?:ERROR|WARNING)(?!.*RangeError)/u.test(line)).join('\n'), { cause });
-  });
-  for (const { hold, jobs } of groups.slice(1)) {
-    const seen = (id: string) => ({ outcome: outcomes.get(id), effects: effects.get(id)?.toSorted() });
-    for (const { id, program } of jobs)
-      expect({ hold, program, ...seen(id) }).toEqual({ hold, program, ...seen(`wait-1-${program.form}`) });
+  try {
+    await Promise.all(groups.map(play));
+    for (const { hold, jobs } of groups.slice(1)) {
+      const seen = (id: string) => ({ outcome: outcomes.get(id), effects: effects.get(id)?.toSorted() });
+      for (const { id, program } of jobs)
+        expect({ hold, program, ...seen(id) }).toEqual({ hold, program, ...seen(`wait-1-${program.form}`) });
+    }
+  } catch (cause) {
+    const problems = lines.filter((line) => /^(?:ERROR|WARNING)(?!.*RangeError)/u.test(line));
+    throw new Error([...problems, describeRenewals()].join('\n'), { cause });
   }
   // A stop may interrupt a round of the upkeep, which the worker notes at the level DEBUG.
   lines.push(...stoppedLines.filter((line) => !/^DEBUG .* could not be checked$/u.test(line)));
