@@ -68,7 +68,9 @@ async function twoWorkers() {
     app.task('job', { bind: true, job: true }, async (task) => {
       if ((await task.waitFor('go')) === 'end') return 'ended';
       running.resolve(undefined);
-      return new Promise((_, reject) => task.signal.addEventListener('abort', () => reject(task.signal.reason)));
+      return new Promise((_, reject) =>
+        task.signal.addEventListener('abort', () => reject(task.signal.reason as Error)),
+      );
     });
     return app;
   };
@@ -86,7 +88,7 @@ async function twoWorkers() {
     await suspended(id);
     await manager.pauseJob(id);
     await until('the pause', async () =>
-      (await port.command('GET', STANDARD_KEYS.meta(id)))?.toString().includes('paused_at'),
+      String(await port.command('GET', STANDARD_KEYS.meta(id))).includes('paused_at'),
     );
     return id;
   };

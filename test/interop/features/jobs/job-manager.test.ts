@@ -194,6 +194,7 @@ print(json.dumps(sorted([meta['created_at'], key] for meta, key in metas)))`);
 
 describe('a paused job that Python resumes on a Python worker', () => {
   const ids: Record<string, { old: string; last: string }> = {};
+  let running: JobManager;
 
   async function pausedJob(userId = 'ann'): Promise<string> {
     const id = await manager.createJob('jobs.wait', { userId });
@@ -226,7 +227,8 @@ print(json.dumps({
     'stranger': run('tasks.echo', {'resumed_from': old['stranger'], 'user_id': 'bob'}),
 }))`)) as Record<string, string>;
     for (const name of names) ids[name] = { old: olds[name] as string, last: lasts[name] as string };
-    await autoClose(new JobManager(app)).start();
+    running = autoClose(new JobManager(app));
+    await running.start();
     const indexed = async (): Promise<unknown[]> =>
       (await port.command('ZMSCORE', 'celeriac:jobs:all', ...Object.values(lasts))) as unknown[];
     await until('the scan', async () => !(await indexed()).includes(null));
@@ -245,6 +247,16 @@ print(json.dumps({
     expect(await Promise.all(keys.map((key) => port.command('TTL', key)))).not.toContain(-1);
     expect(await port.command('HEXISTS', `celeriac:job:${old}`, 'restarts')).toBe(0);
     expect(await port.command('EXISTS', `checkpoint:${last}`)).toBe(0);
+  });
+
+  test('gets the outcome of a new job that the manager has listed before its start', async () => {
+    const old = await pausedJob();
+    const meta = { created_at: new Date().toISOString(), metadata: { user_id: 'ann', resumed_from: old } };
+    await port.command('SET', 'job:meta:listed', JSON.stringify(meta), 'EX', 600);
+    await until('the scan', async () => (await running.listJobs()).jobs.some(({ jobId }) => jobId === 'listed'));
+    expect((await manager.getJob(old)).status).toBe('paused');
+    await app.sendTask('tasks.echo', { args: ['from Python'], taskId: 'listed', queue: 'python' });
+    expect(await app.asyncResult(old).get({ timeout: 60 })).toBe('from Python');
   });
 
   test.each([
