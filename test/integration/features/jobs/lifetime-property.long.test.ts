@@ -48,8 +48,8 @@ function randomPart(random: Random, depth: number): Part {
 }
 
 /**
- * Records when the results of each job's children are renewed. A gap of LIFETIME loses one, and a stall of the event loop
- * tells whether the machine or the upkeep has caused it. Returns a function that describes both.
+ * Records when the results of each job's children are renewed, and returns a function that describes the gaps. A gap of
+ * LIFETIME loses a result. If all jobs have it, a round was slow. If only one has, the upkeep has skipped that job.
  */
 function watchRenewals(): () => string {
   const startedAt = Date.now();
@@ -191,7 +191,9 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
   await manager.start();
   await work(['celery', ...groups.flatMap(({ hold, queue }) => (hold === 'stopped-workers' ? [] : queue))]);
 
-  async function play({ hold, seconds, queue, job, jobs, release, isBlocked }: (typeof groups)[number]): Promise<void> {
+  type Group = (typeof groups)[number];
+
+  async function begin({ hold, queue, job, jobs }: Group): Promise<void> {
     const forAll = (act: (id: string) => Promise<unknown>) => Promise.all(jobs.map(({ id }) => act(id)));
     const own = hold === 'stopped-workers' ? await workAlone(queue, stoppedLines) : undefined;
     for (const { id, program } of jobs) {
@@ -208,6 +210,10 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
       lines.push(...stoppedLines.splice(0));
       await own.stop();
     }
+  }
+
+  async function play({ hold, seconds, queue, job, jobs, release, isBlocked }: Group): Promise<void> {
+    const forAll = (act: (id: string) => Promise<unknown>) => Promise.all(jobs.map(({ id }) => act(id)));
     if (hold === 'paused-queue') await app.control.pauseQueue(queue);
     if (hold === 'limit') await forAll(() => job.delay('', null)).then(() => until('the limit', isBlocked));
     if (hold === 'pause') {
@@ -232,7 +238,10 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
   }
 
   try {
-    await Promise.all(groups.map(play));
+    // The groups begin one after another. All at once would keep the only event loop so busy that, on a loaded machine, a
+    // round of the upkeep takes longer than LIFETIME.
+    let begun = Promise.resolve();
+    await Promise.all(groups.map((group) => (begun = begun.then(() => begin(group))).then(() => play(group))));
     for (const { hold, jobs } of groups.slice(1)) {
       const seen = (id: string) => ({ outcome: outcomes.get(id), effects: effects.get(id)?.toSorted() });
       for (const { id, program } of jobs)
