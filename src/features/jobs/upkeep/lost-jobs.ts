@@ -237,7 +237,7 @@ export class LostJobs {
       .filter((member) => member.liveness === 'alive' && Date.now() - createdAtMs(member) >= intervalMs)
       .flatMap(({ queues }) => queues);
     if (watched.length === 0 || target.servers.length > 1) return () => true;
-    // A worker that has not replied may consume any queue. Python's solo pool is silent while it runs a task.
+    // A worker that has not replied may be Python's, and may consume any queue.
     const silentUntil = await Promise.all(
       [...new Set(watched)].map((queue) => broker.command('ZSCORE', keys.workers(queue), UNRESPONSIVE)),
     );

@@ -34,8 +34,9 @@ test('a job that a Python worker runs beside only a manager is not failed as los
   ).applyAsync();
   await until('the retry', async () => (await app.broker.command('LLEN', 'python')) === 1);
   await worker.stop();
-  await startPythonWorker({ broker: url }, { args: ['-P', 'solo', '-Q', 'python'] });
+  await startPythonWorker({ broker: url }, { args: ['-P', 'threads', '-Q', 'python'] });
   await until('the run in Python', () => existsSync(`${gate}.begun`));
+  await until('its acknowledgement', async () => (await app.broker.command('EXISTS', 'unacked')) === 0);
 
   await checkTwice(app, 23);
   expect(await app.broker.command('HEXISTS', 'celeriac:job:job', 'missing_since')).toBe(1);
