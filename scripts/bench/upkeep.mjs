@@ -6,6 +6,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { cleanupCompletedJobs } from '../../src/features/jobs/maintenance.ts';
 import { openJobStore } from '../../src/features/jobs/store/open-store.ts';
 import { serveUnattended } from '../../src/features/jobs/upkeep/unattended.ts';
 import { Upkeep } from '../../src/features/jobs/upkeep/upkeep.ts';
@@ -78,7 +79,7 @@ async function copy(templates) {
         strings[2],
       );
       ofResults.hset(`celeriac:job:${id}`, record).hset(`celeriac:job-results:${id}`, journal);
-      ofResults.zadd('celeriac:jobs:status:running', n, id);
+      ofResults.zadd('celeriac:jobs:status:running', n, id).zadd('celeriac:jobs:all', n, id);
       ofBroker.hset('unacked', field, entry).zadd('unacked_index', due, field).zadd(PARKED, due, field);
       if (call) ofBroker.hset(AWAITED, field, JSON.stringify([call]));
     }
@@ -159,6 +160,11 @@ try {
     await serving;
   });
   print('a queue without workers', unattended, UNATTENDED_SECONDS);
+
+  // The cleanup reads the journals of all kept jobs once it has a job to delete.
+  await results.set('job:meta:old', JSON.stringify({ status: 'completed', completed_at: new Date(0).toISOString() }));
+  await results.zadd('celeriac:jobs:status:completed', 0, 'old');
+  print('the cleanup of completed jobs', await measure(() => cleanupCompletedJobs(app)), 86_400);
 } finally {
   await app.close();
   for (const redis of [broker, results]) redis.disconnect();
