@@ -346,6 +346,21 @@ describe('a value', () => {
     await expect(manager.sendToJob(id, 'other', 1)).rejects.toThrow('completed');
   });
 
+  test('beats a date that has passed before the start only if it came in time, also after a replacement', async () => {
+    const order = app.task('order', JOB, async (task, isReplaced: boolean = false) => {
+      await task.step('pack', () => undefined);
+      if (!isReplaced) throw await task.replace(app.signature(task.name, { args: [true] }));
+      return Promise.race([task.waitFor('cancel'), task.sleep('window', new Date(untilMs)).then(() => 'shipped')]);
+    });
+    const [early, late] = [await order.delay(), await order.delay()];
+    await manager.sendToJob(early.id, 'cancel', 'cancelled');
+    const untilMs = Date.now() + 1;
+    await until('the date', () => Date.now() > untilMs);
+    await manager.sendToJob(late.id, 'cancel', 'cancelled');
+    await work();
+    expect([await resultOf(early.id), await resultOf(late.id)]).toEqual(['cancelled', 'shipped']);
+  });
+
   test.each(['before', 'after'])(
     'that comes %s the record of the wait is not missed by a worker that is cut off after it has parked the job',
     async (when) => {

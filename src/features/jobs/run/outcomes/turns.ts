@@ -7,7 +7,7 @@ export const MAX_HOLD_SECONDS = 3;
 export interface Turn {
   readonly name: string;
   readonly order: number;
-  /** The step has overlapped the outcomes between this order and its own. */
+  /** The last order when the step started. Steps with an order above this and below its own have ended while it ran. */
   readonly after: number;
   /** The path of the nearest item around the step. */
   readonly item: string | undefined;

@@ -39,7 +39,10 @@ function jobOf(handler: Handler) {
   };
   const send = (name: string, value: unknown) =>
     write({ [`celeriac:value:${name}`]: JSON.stringify(value), [`celeriac:arrival:${name}`]: String(Date.now()) });
-  return { run, pass, send, fields, write, warnings };
+  /** No step waits for the value yet. */
+  const sendEarly = (name: string, value: unknown) =>
+    write({ [`celeriac:value:${name}`]: JSON.stringify(value), [`celeriac:arrival:${name}`]: String(-Date.now()) });
+  return { run, pass, send, sendEarly, fields, write, warnings };
 }
 
 function failsOnce(): () => void {
@@ -135,7 +138,7 @@ describe('a timeout of waitFor', () => {
     expect(await run(isPaid)).toBe(false);
   });
 
-  test('stays if a run snoozes before it has reached the step that failed', async () => {
+  test('stays a timeout if a step after it has failed, and the retry snoozes before it reaches that step', async () => {
     const { run, send } = jobOf((task) => isPaid(task).then(() => task.step('mail', fail)));
     await run();
     await send('paid', true);
@@ -369,6 +372,112 @@ describe('a race', () => {
   });
 });
 
+describe('a race with a date that passes before the job reaches it', () => {
+  type Race = (task: TaskContext, date: Date) => Promise<unknown>;
+  const cancel = (task: TaskContext) => task.waitFor('cancel');
+  const window = (task: TaskContext, date: Date) => task.sleep('window', date).then(() => 'shipped');
+  const race: Race = (task, date) => Promise.race([cancel(task), window(task, date)]);
+
+  function orderOf(handler: Race) {
+    const date = new Date(Date.now() + 60_000);
+    return jobOf((task) => handler(task, date));
+  }
+
+  describe.each<[string, Race]>([
+    ['with the value first', race],
+    ['with the sleep first', (task, date) => Promise.race([window(task, date), cancel(task)])],
+    ['inside a step', (task, date) => task.step('decide', () => race(task, date))],
+    [
+      'with each side in a step',
+      (task, date) => Promise.race([task.step('a', () => window(task, date)), task.step('b', () => cancel(task))]),
+    ],
+    [
+      'with a further value that never comes',
+      (task, date) => Promise.race([task.waitFor('change'), window(task, date), cancel(task)]),
+    ],
+    [
+      'with a timeout on the value',
+      (task, date) => Promise.race([window(task, date), task.waitFor('cancel', { timeout: 3600 })]),
+    ],
+    [
+      'after a caught timeout',
+      (task, date) => isPaid(task).then(() => Promise.race([window(task, date), cancel(task)])),
+    ],
+  ])('%s', (_, handler) => {
+    test.each([
+      [30, 'cancelled'],
+      [90, 'shipped'],
+    ])('and a value after %d of 60 seconds is %s, also in a replay', async (seconds, expected) => {
+      const winners: unknown[] = [];
+      const { run, pass, sendEarly, warnings } = orderOf(async (task, date) => {
+        winners.push(await handler(task, date));
+        await task.step('after', () => undefined);
+        fail();
+      });
+      pass(seconds);
+      await sendEarly('cancel', 'cancelled');
+      pass(600);
+      await run();
+      await run();
+      expect({ winners, warnings: warnings() }).toEqual({ winners: [expected, expected], warnings: [] });
+    });
+  });
+
+  test('is won by the first of several values', async () => {
+    const { run, pass, sendEarly } = orderOf((task, date) => Promise.race([race(task, date), task.waitFor('change')]));
+    await sendEarly('change', 'changed');
+    pass(1);
+    await sendEarly('cancel', 'cancelled');
+    pass(600);
+    expect(await run()).toBe('changed');
+  });
+
+  test('is won by a value that came in time while the job was in a step', async () => {
+    const { run, pass, send } = orderOf(async (task, date) => {
+      const cancelled = cancel(task);
+      await task.step('pack', () => sleep(20).then(() => send('cancel', 'cancelled').then(() => pass(600))));
+      return Promise.race([window(task, date), cancelled]);
+    });
+    expect(await run()).toBe('cancelled');
+  });
+
+  test('is lost by a value whose time 1.3.0 has not stored', async () => {
+    const { run, pass, write } = orderOf(race);
+    await write({ 'celeriac:value:cancel': '"cancelled"' });
+    pass(600);
+    expect(await run()).toBe('shipped');
+  });
+
+  test.each([
+    [59, 1, 'cancelled'],
+    [90, 600, 'shipped'],
+  ])(
+    'has the same winner if a worker dies as it begins, with a value after %d seconds',
+    async (at, later, expected) => {
+      const untilMs = Date.now() + 60_000;
+      const { run, pass, sendEarly, write } = orderOf(race);
+      pass(at);
+      await sendEarly('cancel', 'cancelled');
+      pass(later + 1);
+      const begun = { sinceMs: Date.now(), after: 0 };
+      await write({
+        'celeriac:wait:cancel': JSON.stringify({ ...begun, kind: 'value', untilMs: null }),
+        'celeriac:wait:window': JSON.stringify({ ...begun, kind: 'sleep', untilMs }),
+      });
+      expect(await run()).toBe(expected);
+    },
+  );
+
+  test('does not wait for a value whose step has thrown', async () => {
+    const { run, pass, send, warnings } = orderOf(async (task, date) => {
+      await task.step('ask', () => Promise.all([cancel(task), task.step('mail', fail)])).catch(() => undefined);
+      await task.step('pack', () => send('cancel', 'cancelled').then(() => pass(600)));
+      return Promise.race([window(task, date), task.waitFor('change')]);
+    });
+    expect([await run(), warnings()]).toEqual(['shipped', []]);
+  });
+});
+
 describe('a step with retries', () => {
   function mailer(failures: number, options: StepOptions, error: () => unknown = fail) {
     const attempts: number[] = [];
@@ -482,7 +591,7 @@ describe('a step with retries', () => {
   });
 });
 
-test("the log has a step's retry again after a retry of its job", async () => {
+test('a step that fails again after a retry of its job logs its own first retry again', async () => {
   const { run, pass, warnings } = jobOf((task) => task.step('mail', fail, { maxRetries: 1, defaultRetryDelay: 60 }));
   await run();
   pass(60);
