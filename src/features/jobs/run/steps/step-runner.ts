@@ -27,6 +27,8 @@ export interface StepRunnerPorts {
 export interface StepStart extends StepPlace {
   /** Returns the interruption, or the end of the run, that keeps the step from making an attempt. */
   readonly obstacle: () => unknown;
+  /** Called if the step has no stored outcome, before its first attempt in this run. */
+  readonly onAttempt: () => void;
 }
 
 export class StepRunner {
@@ -70,6 +72,7 @@ export class StepRunner {
     }
     if (obstacle !== undefined) return rethrow(obstacle);
     task.throwIfAborted();
+    start.onAttempt();
     // The call may be running, so the function must not do its work again.
     const isCall = work.kind === 'step' && children.isOpen(name);
     const step: StepPlace = isCall

@@ -25,14 +25,18 @@ export interface StepPorts extends StepRunnerPorts {
   /** Called if the handler goes on after it was cut off, with the idle time that would have sufficed. */
   readonly onLate: (idleMs: number) => void;
   /** Called when a step returns its encoded result to the handler, or throws. */
-  readonly onOutcome: (name: string, result: string | undefined) => void;
+  readonly onOutcome: (name: string, outcome: StepOutcome, result?: string) => void;
   /** Called after the handler has thrown, before its open steps are abandoned. Never rejects. */
   readonly beforeDrain: (isSuspended: boolean) => Promise<void> | undefined;
 }
 
+export type StepOutcome = Readonly<Start>;
+
 /** The latest start of a step in this run. */
 interface Start {
   readonly parent: Block;
+  /** True once it makes an attempt, instead of replaying a stored outcome. */
+  isNew: boolean;
   hasThrown: boolean;
 }
 
@@ -200,16 +204,17 @@ export class Steps {
       throw interrupting(parent, duplicateError(name, work.kind));
     }
     if (this.#hasEnded(parent)) throw endedError(name);
-    const start: Start = { parent, hasThrown: false };
+    const start: Start = { parent, isNew: false, hasThrown: false };
     this.#starts.set(name, start);
     try {
       const obstacle = (): unknown => (this.#hasEnded(parent) ? endedError(name) : this.#interruptionOf(parent));
-      const result = await this.#runner.resultOf({ name, work, parent, activity, obstacle });
-      this.#ports.onOutcome(name, result);
+      const onAttempt = (): void => void (start.isNew = true);
+      const result = await this.#runner.resultOf({ name, work, parent, activity, obstacle, onAttempt });
+      this.#ports.onOutcome(name, start, result);
       return decodeResult(result);
     } catch (error) {
       start.hasThrown = true;
-      this.#ports.onOutcome(name, undefined);
+      this.#ports.onOutcome(name, start);
       parent.noteThrown(error);
       throw error;
     }

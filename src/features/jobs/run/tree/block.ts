@@ -36,7 +36,6 @@ export class Block {
   /** The paths of the lists and cursors that have started in this block. */
   readonly loops: Record<'list' | 'cursor', string[]> = { list: [], cursor: [] };
   readonly #ports: BlockPorts;
-  /** This block, and those around it up to the handler. */
   readonly #chain: readonly Block[];
   #failedSteps: Set<string> | undefined;
   #interruption: unknown;
@@ -60,6 +59,11 @@ export class Block {
   get caller(): Position {
     const position = current.getStore();
     return position?.block.isWithin(this) === true ? position : { block: this, activity: this.activity };
+  }
+
+  /** This block, and those around it up to the handler. */
+  get chain(): readonly Block[] {
+    return this.#chain;
   }
 
   get interruption(): unknown {
