@@ -7,7 +7,7 @@ import { encodeData } from '../lists/result-data.ts';
 const MAX_RESULT_MIB = 8;
 
 /**
- * @param onReduced - called if functions or a driver's internals are left out
+ * @param onReduced - called if functions, a request or a driver's internals are left out
  * @throws EncodeError, which names the step.
  */
 export function encodeResult(name: string, value: unknown, onReduced?: () => void): string {

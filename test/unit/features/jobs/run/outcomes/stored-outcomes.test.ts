@@ -1,7 +1,7 @@
 /** What a later run gets of a step's error or result, and what is never stored. */
 import { describe, expect, test } from '@jest/globals';
 import { EventEmitter } from 'node:events';
-import { Readable } from 'node:stream';
+import { Readable, Stream } from 'node:stream';
 import pg from 'pg';
 import { restoreError, storeError } from '../../../../../../src/features/jobs/run/outcomes/stored-error.ts';
 import { defineResource, EncodeError, Retry } from '../../../../../../src/index.ts';
@@ -132,6 +132,10 @@ describe('the result of a step', () => {
         rows: [{ _id: 1, at: new Date(5) }],
       },
     );
+  const request = { method: 'POST', url: '/pay', data: 'card', headers: { authorization: 'Bearer hunter2' } };
+  const answer = { status: 200, headers: { etag: 'a' }, data: { id: 7 } };
+  const fromAxios = { ...answer, config: { ...request, transformResponse: [fail] }, request: new Stream() };
+  const fromSuperagent = Object.assign(new Stream(), { toJSON: () => ({ req: request, ...answer }) });
   const pgData = { command: 'INSERT', rowCount: 1, rows: [{ _id: 1, at: new Date(5) }], fields: [] };
 
   test.each<[string, unknown, unknown]>([
@@ -141,12 +145,31 @@ describe('the result of a step', () => {
       [[{ _id: 1 }], [{ _buf: Buffer.from('packet'), name: '_id', columnType: 3 }]],
       [[{ _id: 1 }], [{ name: '_id', columnType: 3 }]],
     ],
+    ['with a response like that of axios', { all: [fromAxios] }, { all: [answer] }],
+    ['with a response like that of superagent', new Map([['a', { toJSON: () => fromSuperagent }]]), { a: answer }],
+    ['with a request like that of superagent', [Object.assign(new Stream(), { toJSON: () => request })], [null]],
     ['with functions', { _id: 1, save: fail, parts: new Map([['a', [fail]]]) }, { _id: 1, parts: { a: [null] } }],
   ])('%s is stored as its data, with one warning', async (_, result, data) => {
     const run = newJob();
     for (const work of [() => result, fail])
       expect(await run(async (task) => [await task.step('a', work), await task.step('b', work)])).toEqual([data, data]);
     expect(run.warnings()).toEqual([expect.stringContaining('step "a" is stored without its functions')]);
+  });
+
+  test('that only has the names of a request is stored unchanged, without a warning', async () => {
+    class Audit {
+      readonly status = 200;
+      readonly req = request;
+      pipe(): void {}
+    }
+    const data = { ...answer, req: request, request, config: { ...request, validateStatus: null } };
+    const run = newJob();
+    expect(await run((task) => task.step('a', () => [data, { toJSON: () => data }, new Audit()]))).toEqual([
+      data,
+      data,
+      { status: 200, req: request },
+    ]);
+    expect(run.warnings()).toEqual([]);
   });
 
   const cycle: Record<string, unknown> = { save: fail };
