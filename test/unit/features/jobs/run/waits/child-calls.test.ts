@@ -1,6 +1,6 @@
 /** Steps that are other tasks, without a worker. */
 import { expect, jest, test } from '@jest/globals';
-import { Celeriac, chain, Signature } from '../../../../../../src/index.ts';
+import { Celeriac, chain, PythonError, Signature } from '../../../../../../src/index.ts';
 import { runTask } from '../../../../../../src/testing/run-task.ts';
 
 function shop(settings = {}) {
@@ -54,4 +54,27 @@ test('a function that returns a signature causes a warning', async () => {
   const { app, load } = shop();
   const { logs } = await runTask(app.task('thunk', { bind: true }, (task) => task.step('load', () => load.s(1))));
   expect(logs).toMatchObject([{ level: 'warn', message: expect.stringContaining('task.call(name, signature)') }]);
+});
+
+class Declined extends Error {}
+class Registered extends Error {}
+const fromPython = (name: string, module: string): Error => new PythonError(name, ['no funds'], { module });
+
+test.each<[string, typeof Declined, Error, boolean]>([
+  ['its own class', Declined, new Declined('no funds'), true],
+  ['a Python class with its name', Declined, fromPython('Declined', 'shop.errors'), true],
+  ['another class', Declined, new RangeError('no funds'), false],
+  ['the Python class for which it is registered', Registered, fromPython('Refused', 'shop.errors'), true],
+  ['a class of that name in another module', Registered, fromPython('Refused', 'bank.errors'), false],
+])("a class in a step's retry options is compared with a child's error of %s", async (_, kind, error, isMatch) => {
+  const { app, load } = shop();
+  app.errorClass('shop.errors.Refused', Registered);
+  const isRetried = async (option: string): Promise<boolean> => {
+    const pay = app.task(option, { bind: true }, (task) =>
+      task.step('pay', () => task.call('charge', load.s(1)), { maxRetries: 1, [option]: [kind] }),
+    );
+    const { logs } = await runTask(pay, { steps: { charge: error } });
+    return logs.some(({ message }) => message.includes('gets retry 1'));
+  };
+  expect([await isRetried('autoretryFor'), await isRetried('dontAutoretryFor')]).toEqual([isMatch, !isMatch]);
 });
