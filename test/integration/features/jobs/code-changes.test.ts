@@ -102,9 +102,8 @@ const ROWS: readonly Row[] = [
     after: becomes(steps(step('pay', 'new'), call('notify', 'new'))),
     check: async (id) => {
       expect(await resultOf(id)).toEqual(['new', 'new']);
-      // The warning names one of the two, in the order in which Redis returns them.
       const warnings = workerLog.filter((line) => line.includes('"pay" has run'));
-      expect(warnings).toEqual([expect.stringMatching(/the finished step "(charge|mail)"/u)]);
+      expect(warnings).toEqual([expect.stringContaining('the finished step "charge"')]);
     },
   },
   {

@@ -18,11 +18,14 @@ export function warnOfUnreplayed(
   // A test may supply steps that its run does not reach.
   if (journal.results.size === 0 || task.isCapturing) return;
   const isEntered = (name: string): boolean => started.has(name) && journal.stepOf(name)?.state === 'running';
-  const unreplayed = [...journal.results.keys()].find((name) => {
+  const passed = [...journal.results.keys()].filter((name) => {
     // The steps inside a step or item that has ended are not replayed.
     const record = started.has(name) || journal.notes('item').has(name) ? undefined : journal.stepOf(name);
     return record !== undefined && (record.parent === undefined || isEntered(record.parent));
   });
+  // Redis returns the results in any order. The first new step belongs with the first of the old ones.
+  const orderOf = (name: string): number => journal.stepOf(name)?.order ?? 0;
+  const [unreplayed] = passed.sort((a, b) => orderOf(a) - orderOf(b));
   if (unreplayed === undefined) return;
   const added = [...started.keys()].find((name) => {
     const record = journal.stepOf(name);

@@ -53,7 +53,7 @@ test.each<[string, string[], string[]]>([
   ['renamed', ['a', 'c'], ['the new step "c" has run, but the finished step "b" was not replayed']],
   ['added', ['a', 'c', 'b'], []],
   ['removed', ['a'], []],
-])('a step that a deploy has %s causes the right warnings', async (_, names, warnings) => {
+])('a run warns only of a renamed step, when a deploy has %s one', async (_, names, warnings) => {
   const run = newJob();
   await expect(run((task) => inOrder(['a', 'b'])(task).then(fail))).rejects.toThrow('refused');
   await run(inOrder(names));
