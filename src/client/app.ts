@@ -330,6 +330,10 @@ export abstract class CoreApp {
    * Python callers get the Python exception.
    */
   errorClass(path: string, errorClass: ErrorClass): void {
+    if (typeof path !== 'string' || typeof errorClass !== 'function')
+      throw new TypeError(
+        "errorClass needs a name for Python, and then the class: app.errorClass('shop.errors.OutOfStock', OutOfStock)",
+      );
     this.errors.register(path, errorClass);
     const dot = path.lastIndexOf('.');
     shareErrorClass(errorClass, {

@@ -50,3 +50,11 @@ test('a restored error has its original class and fields', () => {
   expect(error).toBeInstanceOf(OutOfStock);
   expect(error).toMatchObject({ sku: 'socks', left: 3, message: 'socks: 3 left' });
 });
+
+test.each([[[Plain]], [[Plain, 'shop.errors.Plain']], [['shop.errors.Plain']]])(
+  'errorClass says what it needs when it gets %p',
+  (args) => {
+    const register = (): void => app.errorClass(...(args as unknown as Parameters<Celeriac['errorClass']>));
+    expect(register).toThrow("app.errorClass('shop.errors.OutOfStock', OutOfStock)");
+  },
+);
