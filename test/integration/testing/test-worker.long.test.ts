@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { join } from 'node:path';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { Celeriac, defineResource, TaskError, type TaskContext } from '../../../src/index.ts';
+import { Celeriac, defineResource, JobManager, TaskError, type TaskContext } from '../../../src/index.ts';
 import { startTestWorker, type TestWorker, type TestWorkerOptions } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
@@ -51,6 +51,29 @@ describe('a worker in the test process', () => {
     await step.delay(0);
     await again.idle();
     expect(done.length).toBe(61);
+  });
+
+  test('idle() waits for a job whose value or child has come, but not for its later sleep', async () => {
+    const app = newApp();
+    const jobs = autoClose(new JobManager(app));
+    const gate = deferred<undefined>();
+    const pay = app.task('pay', () => gate.promise);
+    app.task('refund', { bind: true, job: true }, async (task) => {
+      await task.waitFor('approval');
+      await task.call('pay', pay.s());
+      await task.sleep('survey', 7 * 86_400);
+    });
+    const { idle } = await start(app);
+    const id = await jobs.createJob('refund');
+    const awaited = async () => (await jobs.getJob(id)).waiting?.steps[0]?.name;
+    await idle();
+    expect(await awaited()).toBe('approval');
+    await jobs.sendToJob(id, 'approval', true);
+    const idling = idle();
+    await until('the call', async () => (await awaited()) === 'pay');
+    gate.resolve(undefined);
+    await idling;
+    expect(await awaited()).toBe('survey');
   });
 
   test('idle() waits for ETA tasks only with scheduled: true, and its timeout error names the running task', async () => {
