@@ -37,34 +37,37 @@ const pause = async (id: string): Promise<void> => {
   await until('the pause', async () => (await manager.getJob(id)).state === 'PAUSED');
 };
 
-test.each(['async', 'prefork', 'threads'])('pool %s reports each mistake, and signals a cancel', async (pool) => {
-  const module = join(import.meta.dirname, '../../../fixtures/apps/traps.mjs');
-  const worker = await startWorker({ broker: url }, { app: module, args: ['-P', pool, '-c', '1'] });
-  await expect(resultOf(await manager.createJob('publish', { args: [7, 7] }))).rejects.toThrow('could never end');
+test.each(['async', 'prefork', 'threads'])(
+  'pool %s refuses a call that would wait for its own parent, signals the cancel of a paused job, and warns of get() in a task',
+  async (pool) => {
+    const module = join(import.meta.dirname, '../../../fixtures/apps/traps.mjs');
+    const worker = await startWorker({ broker: url }, { app: module, args: ['-P', pool, '-c', '1'] });
+    await expect(resultOf(await manager.createJob('publish', { args: [7, 7] }))).rejects.toThrow('could never end');
 
-  const held = await manager.createJob('hold', { args: ['B2'] });
-  await untilWaiting(held);
-  await pause(held);
-  await manager.cancelJob(held);
-  await until('the signal', async () => (await app.broker.command('LINDEX', 'revoked', 0)) === 'B2 revoked');
+    const held = await manager.createJob('hold', { args: ['B2'] });
+    await untilWaiting(held);
+    await pause(held);
+    await manager.cancelJob(held);
+    await until('the signal', async () => (await app.broker.command('LINDEX', 'revoked', 0)) === 'B2 revoked');
 
-  await app.sendTask('quote', { args: [1] });
-  const warnings = async (): Promise<string> => (await api.ask(keyOf('root'), 'GET', '/cluster/warnings')).text;
-  await until('the log line', () =>
-    /Every slot of this worker waits in get\(\), in calls of quote/u.test(worker.output()),
-  );
-  await until('the condition', async () => (await warnings()).includes('Tasks such as quote wait in get()'));
-  await app.control.poolGrow(1);
-  await until('the end of the condition', async () => !(await warnings()).includes('blocked-worker'));
-  await (await app.sendTask('quote', { args: [2] })).get({ timeout: 60 });
-  expect(worker.output().match(/Task quote waits for a result with get\(\).*task\.call/gu)).toHaveLength(1);
-});
+    await app.sendTask('quote', { args: [1] });
+    const warnings = async (): Promise<string> => (await api.ask(keyOf('root'), 'GET', '/cluster/warnings')).text;
+    await until('the log line', () =>
+      /Every slot of this worker waits in get\(\), in calls of quote/u.test(worker.output()),
+    );
+    await until('the condition', async () => (await warnings()).includes('Tasks such as quote wait in get()'));
+    await app.control.poolGrow(1);
+    await until('the end of the condition', async () => !(await warnings()).includes('blocked-worker'));
+    await (await app.sendTask('quote', { args: [2] })).get({ timeout: 60 });
+    expect(worker.output().match(/Task quote waits for a result with get\(\).*task\.call/gu)).toHaveLength(1);
+  },
+);
 
 describe('a child that needs what its parent keeps', () => {
   const call = (task: TaskContext, name: string, id: number, timeout?: number): Promise<unknown> =>
     task.call('child', app.signature(name, { args: [id] }), { timeout });
 
-  test('is refused only if it has the same key, the only permit and no timeout', async () => {
+  test('is refused if it needs the only permit of its parent, but not with another key, a timeout or a second permit', async () => {
     app.task('save', { limits: ORDERED }, (id: number) => id);
     app.task(
       'publish',
@@ -164,6 +167,31 @@ test('taskRevoked is sent once with the arguments and the reason, wherever a job
     'waiting duplicate',
     'waiting revoked',
   ]);
+});
+
+test('the rerun of a task that has failed after a wait is reported like a new call', async () => {
+  await untilRecording(app);
+  let isBroken = true;
+  const mail = app.task('mail', { bind: true }, async (task) => {
+    if (!isBroken) return;
+    await task.sleep('a moment', 1);
+    throw new Error('the server is down');
+  });
+  const events: string[] = [];
+  const receiver = app.events.receiver({ '*': ({ type }) => void events.push(type) });
+  await receiver.start();
+  onCleanup(() => receiver.stop());
+  await testWorker(app).start();
+  const { id } = await mail.delay();
+  await until(
+    'the failure',
+    async () => events.includes('task-failed') && (await app.history.get(id))?.state === 'FAILURE',
+  );
+  expect(events.splice(0)).toContain('celeriac-suspended');
+  isBroken = false;
+  await app.history.rerun(id);
+  await until('the success', () => events.includes('task-succeeded'));
+  expect(events).toEqual(expect.arrayContaining(['task-received', 'task-started']));
 });
 
 test('the claim of a signal does not bring back the record of a job that is forgotten meanwhile', async () => {
