@@ -31,6 +31,7 @@ async function deploy(handler: Handler, options = {}): Promise<string[]> {
   const app = autoClose(new Celeriac('jobs', { brokerUrl: url, resultBackend: url }));
   app.configure({ logger: keepingLogger(lines) });
   app.task('echo', (text: string) => text);
+  app.task('other', { job: true }, () => 'other');
   app.task('job', { bind: true, job: true, ...options }, (task, from: number = 0) => handler(task, from));
   const worker = testWorker(app);
   await worker.start();
@@ -290,6 +291,39 @@ describe('a job that replaces itself', () => {
     await manager.sendToJob(last, 'message 4', 4);
     await manager.sendToJob(last, 'message 5', 'end');
     expect([await resultOf(last), seen]).toEqual([5, [0, 1, 3, 4, 'end']]);
+  });
+
+  test('is not continued by code that is older than the sender of the replacement', async () => {
+    const handler =
+      (version: number): Handler =>
+      async (task, from) => {
+        if (from > 0) return version;
+        await task.step('first', () => 1);
+        return task.replace(signature('job', 1).set({ countdown: 3600 }));
+      };
+    await deploy(handler(2), { version: 2 });
+    const id = await manager.createJob('job');
+    await until(
+      'the replacement',
+      async () => (await api.app.control.listWaiting({ state: 'scheduled' })).tasks[0]?.canStart,
+    );
+    const lines = await deploy(handler(1));
+    await api.app.control.reschedule(id, { countdown: 0 });
+    await until('the warning', () => lines.some((line) => line.includes('version 2, but this worker has version 1')));
+    await deploy(handler(2), { version: 2 });
+    expect(await resultOf(id)).toBe(2);
+  });
+
+  test.each<[string, (task: TaskContext) => Promise<unknown>]>([
+    ['a checkpoint', (task) => task.checkpoint.save({ at: 1 })],
+    ['a replacement of its own', (task) => task.step('first', () => 1).then(() => task.replace(signature('job', 1)))],
+  ])('with another job does not pass on the version of %s', async (_, work) => {
+    const handler: Handler = async (task, from) => {
+      if (from === 0) await work(task);
+      return task.replace(signature('other'));
+    };
+    await deploy(handler, { version: 2 });
+    expect(await resultOf(await manager.createJob('job'))).toBe('other');
   });
 
   test('with another task says which values are dropped', async () => {
