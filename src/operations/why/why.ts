@@ -19,6 +19,7 @@ import { ABSENT_STATES, type Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { CONFIRM_AFTER_MS, MAX_MESSAGES } from '../state/survey.ts';
 import { withAwaitedSteps } from './awaited-steps.ts';
+import { hasEndedWait, versionHold, type VersionHold } from './held-job.ts';
 import { jobAdvice } from './job-advice.ts';
 import { predecessorsOf } from '../workflow/predecessors.ts';
 import { QueueConsumers } from './queue-consumers.ts';
@@ -30,7 +31,7 @@ import type { Facts, WaitsFor, Whereabouts, WhyOptions } from '../state/task-loc
 import { slotOrToken, waitReason } from './wait-reason.ts';
 import { hasExpired } from '../base/expiry.ts';
 import { scopeField } from '../../protocol/scope.ts';
-import { waitsOf } from '../../protocol/waits.ts';
+import { openWaitsOf } from '../../protocol/waits.ts';
 
 type Located = Pick<Facts, 'place'> & Partial<Facts>;
 
@@ -49,8 +50,11 @@ export async function why(ports: OperationsPorts, taskId: string, options: WhyOp
   if (!(Number.isInteger(maxMessages) && maxMessages > 0))
     throw new TypeError(`maxMessages must be a whole number from 1, not ${String(maxMessages)}`);
   const fleet = await Fleet.open(ports, timeout);
-  const facts = await new TaskLocator(ports, fleet, taskId, { ...options, maxMessages }).locate();
+  const locator = new TaskLocator(ports, fleet, taskId, { ...options, maxMessages });
+  const facts = await locator.locate();
   const whereabouts = explain(facts, await hasUnsentRerun(ports, facts));
+  if (locator.hold !== null && facts.willBeDiscarded === null)
+    return { ...whereabouts, summary: locator.hold.summary, counts: [], advice: locator.hold.advice };
   const advice = (await stallAdvice(ports, fleet, facts)) ?? (await jobAdvice(ports, facts)) ?? whereabouts.advice;
   return withAwaitedSteps(ports, { ...whereabouts, advice });
 }
@@ -62,6 +66,8 @@ async function hasUnsentRerun({ redis, settings }: OperationsPorts, { taskId, pl
 }
 
 class TaskLocator {
+  /** Set by `locate` if workers with older code hold the task back. */
+  hold: VersionHold | null = null;
   readonly #ports: OperationsPorts;
   readonly #fleet: Fleet;
   readonly #id: string;
@@ -143,14 +149,22 @@ class TaskLocator {
     const isPaused = (await new PausedQueues(redis, settings.keys).get(message.queue)) !== null;
     const asked = new QueueConsumers(this.#ports, this.#fleet, message, isPaused ? [] : consumers);
     const own = await waitReason(this.#ports, message, () => asked.obstacles());
-    const waits =
-      own.waitsFor.kind === 'time' && own.waitsFor.until.getTime() > Date.now() && waitsOf(message.envelope);
+    const isEarly = own.waitsFor.kind === 'time' && own.waitsFor.until.getTime() > Date.now();
+    const eta = timeIn(message, 'eta');
+    const waits = openWaitsOf({ headers: { eta }, envelope: message.envelope });
+    const isReady =
+      waits === null
+        ? message.place === 'parked' && (eta === null || eta <= new Date())
+        : await hasEndedWait(this.#ports, message, waits);
     // The time at which a suspended message is due may only be that of its next check.
-    if (waits) {
+    if (isEarly && !isReady && waits !== null) {
       const waitsFor = waits.untilMs === null ? null : ({ kind: 'time', until: new Date(waits.untilMs) } as const);
       return { ...own, waitsFor, waitingSteps: waits.steps };
     }
-    if (own.waitsFor.kind === 'time' && own.waitsFor.until.getTime() > Date.now()) return own;
+    if (isReady && !isPaused && own.waitsFor.kind === 'time')
+      this.hold = await versionHold(this.#ports, this.#fleet, message);
+    if (this.hold?.lacksWorker === true) return { ...own, waitsFor: { kind: 'consumer', needs: 'other' } };
+    if (isEarly && waits === null) return own;
     if (isPaused) return { ...own, waitsFor: { kind: 'queue-resume' } };
     const takers = message.place === 'queued' ? consumers : this.#fleet.celeriacConsumersOf(message.queue);
     if (takers.length === 0) return { ...own, waitsFor: { kind: 'consumer' } };

@@ -1,6 +1,6 @@
 /** A job that has started under a higher `version` meets a worker with older code, as in a rolling deploy or a rollback. */
 import { beforeEach, expect, test } from '@jest/globals';
-import { Celeriac, chord, JobManager, type TaskContext } from '../../../../src/index.ts';
+import { Celeriac, chord, JobManager, type TaskContext, type Whereabouts } from '../../../../src/index.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { until } from '../../../support/until.ts';
@@ -18,6 +18,13 @@ const go: Rest = (task) => task.waitFor('go');
 const resultOf = (id: string) => client.asyncResult(id).get({ timeout: 60 });
 const suspension = (id: string, name = 'go') =>
   until('the wait', async () => (await manager.getJob(id)).waiting?.steps[0]?.name === name);
+
+/** The older worker takes the message for a moment at each of its checks. */
+async function whyParked(id: string): Promise<Whereabouts> {
+  let found: Whereabouts | undefined;
+  await until('the parked message', async () => (found = await client.why(id, { timeout: 20 })).place === 'scheduled');
+  return found as Whereabouts;
+}
 
 beforeEach(() => {
   url = server.freshDb();
@@ -104,6 +111,7 @@ test('a resumed job waits for a worker of its version', async () => {
   const old = await deploy(1, async () => undefined);
   const resumed = await manager.resumeJob(id);
   await old.warning();
+  expect((await whyParked(resumed)).summary).toContain('it needs version 2');
   await deploy(2, async () => undefined);
   expect([await resultOf(resumed), payments]).toEqual([2, [id]]);
 });
@@ -123,6 +131,26 @@ test('a job whose first run was cut short waits for a worker of its version', as
   await old.warning();
   await deploy(2, async () => undefined);
   expect([await resultOf(id), payments]).toEqual([2, [id]]);
+});
+
+test('why names the version that a held job needs, and asks for a value only until it has come', async () => {
+  const { worker } = await deploy(2, go);
+  const id = await manager.createJob('pay');
+  await suspension(id);
+  await worker.stop();
+  const old = await deploy(1, go);
+  expect((await client.why(id)).advice).toContain('Send the value');
+  await manager.sendToJob(id, 'go', true);
+  await old.warning();
+  const held = await whyParked(id);
+  expect(held).toMatchObject({
+    summary: `Task pay[${id}] is held back in queue "celery": it needs version 2 of its task, but v1@h has version 1.`,
+    advice: expect.stringMatching(/^Start a worker with that version/u),
+    waitsFor: { kind: 'consumer', needs: 'other' },
+  });
+  expect(held.waitingSteps).toBeUndefined();
+  await old.worker.stop();
+  expect((await client.why(id)).advice).toBe('Start a worker with -Q celery');
 });
 
 test('a job that waits for a newer worker can be cancelled', async () => {
