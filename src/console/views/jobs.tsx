@@ -4,6 +4,7 @@ import { pluralize, shortId } from '../format.ts';
 import { Loaded, Page, RelativeTime } from '../parts/basics.tsx';
 import { optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
 import { JobActions } from '../parts/job-actions.tsx';
+import { JobArguments } from '../parts/job-arguments.tsx';
 import { JobState, labelOfJob, Progress, waitText } from '../parts/job-parts.tsx';
 import { SettingLink } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
@@ -73,6 +74,7 @@ export function Jobs({ params }: Route) {
                       </a>
                     ),
                   },
+                  { title: 'Arguments', kind: 'wide', cell: (job) => <JobArguments job={job} /> },
                   {
                     title: 'Progress',
                     kind: 'wide',

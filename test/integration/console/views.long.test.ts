@@ -309,6 +309,29 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     await api.manager.cancelJob(id);
   });
 
+  test('the list of jobs loads the masked arguments of the visible rows, once and as text', async () => {
+    const ids = Array.from({ length: 38 }, (_, at) => `refund-${at}`);
+    for (const [at, jobId] of ids.entries()) {
+      const kwargs = { password: 'hunter2', note: `<b>${'long '.repeat(50)}` };
+      await api.manager.createJob('refund', { jobId, args: [4700 + at], kwargs, queue: 'refunds' });
+    }
+    const asked: string[] = [];
+    const note = (request: { url(): string }): void => void asked.push(request.url());
+    page.on('request', note);
+    onCleanup(() => void page.off('request', note));
+    const count = (part: string): number => asked.filter((each) => each.includes(part)).length;
+    await operator.open('jobs?task_name=refund');
+    await operator.sees('4737', operator.row('Jobs', 'refund-37'));
+    expect(await operator.row('Jobs', 'refund-37').locator('code').innerText()).toMatch(
+      /4737.* \{'password': '\*{8}', 'note': '<b>long [a-z ]+…$/u,
+    );
+    await until('two refreshes', () => count('jobs?') >= 3);
+    expect([count('/refund-37/arguments'), count('/refund-0/arguments')]).toEqual([1, 0]);
+    await operator.row('Jobs', 'refund-0').scrollIntoViewIfNeeded();
+    await operator.sees('4700', operator.row('Jobs', 'refund-0'));
+    for (const id of ids) await api.manager.cancelJob(id);
+  });
+
   test("a failed job's page shows its failed step without scrolling, and resumes it", async () => {
     const id = await api.manager.createJob('pay', { args: [7], kwargs: { password: 'hunter2' } });
     await until('the failure', async () => (await app.history.get(id))?.state === 'FAILURE');
