@@ -88,6 +88,7 @@ const REFUNDS = { paid: [1, 'alice'], refused: [2, 'bob'], closed: [29, 'alice']
     await operator.sees('No jobs match these filters.');
     await operator.page.getByLabel('Waits for').selectOption('a value');
     await rowsAre(count);
+    await operator.sees(/^[[(]\d+,?[\])]$/u, operator.row('Jobs', 'paid'));
     if (user === 'root') await operator.inspect();
   });
 
@@ -103,7 +104,7 @@ const REFUNDS = { paid: [1, 'alice'], refused: [2, 'bob'], closed: [29, 'alice']
     await step('approval').getByText('completed').waitFor();
     expect(await operator.table('Steps').innerText()).not.toContain('Hand grinder');
     const audit = await api.app.broker.command('XREVRANGE', 'celeriac:audit', '+', '-', 'COUNT', 1);
-    expect((audit as unknown[]).flat(2)).toEqual(expect.arrayContaining(['root', 'send', 'paid', 'approval']));
+    expect((audit as unknown[]).flat(2)).toEqual(expect.arrayContaining(['root', 'send', 'paid', 'approval: true']));
 
     await operator.follow(/^job /u, step('pay'));
     await operator.sees('receipt 1');

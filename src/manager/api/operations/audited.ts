@@ -18,7 +18,7 @@ export interface Handled {
 
 /** Runs `work` if Redis is available and the caller is not a viewer, and writes the audit entry. */
 export async function audited(
-  { audit, redisHealth }: ApiContext,
+  { audit, manager, redisHealth }: ApiContext,
   { id: operationId, jobAction }: Operation,
   request: Request,
   work: () => Promise<Handled>,
@@ -35,7 +35,8 @@ export async function audited(
     hasStarted = true;
     mustNotBeViewer(base.principal);
     const handled = await work();
-    await audit.record({ ...base, ...describeChange(isJobRoute, pathId(request), handled), outcome: 'done' });
+    const change = describeChange(isJobRoute, pathId(request), handled, manager.app.config.celeriacHideArguments);
+    await audit.record({ ...base, ...change, outcome: 'done' });
     return handled;
   } catch (error) {
     const problemDocument = problemOf(error);
@@ -55,14 +56,18 @@ export async function audited(
   }
 }
 
-function describeChange(isJobRoute: boolean, id: string, { input, reply }: Handled) {
+function describeChange(isJobRoute: boolean, id: string, { input, reply }: Handled, hidesArguments: boolean) {
   const body = reply instanceof Reply && isObjectNotArray(reply.body) ? reply.body : {};
   // A request that creates a job has no id in its path, so take the id from the response.
-  // Of a value that is sent to a job, only the name is audited.
-  if (isJobRoute)
-    return { jobId: id || String(body['job_id']), ...(typeof input['name'] === 'string' && { detail: input['name'] }) };
+  if (isJobRoute) return { jobId: id || String(body['job_id']), detail: describeValue(input, hidesArguments) };
   // Keep task arguments out of the audit log.
   const { args: _args, kwargs: _kwargs, ...auditedInput } = input;
   const detail = `${id} ${JSON.stringify(auditedInput)} ${String(body['message'])}`;
   return { jobId: null, detail: cutText(detail.trim(), 2000) };
+}
+
+/** Names a value that is sent to a job, and adds a decision. Any other value may hold a secret. */
+function describeValue({ name, value }: Handled['input'], hidesArguments: boolean): string {
+  if (typeof name !== 'string') return '';
+  return typeof value === 'boolean' && !hidesArguments ? `${name}: ${value}` : name;
 }

@@ -412,6 +412,18 @@ describe('a value', () => {
     expect(api.lines.filter((line) => /root.*send|send.*root/u.test(line))).toHaveLength(1);
   });
 
+  test.each([
+    [false, ['0: true', '1: false', '2', '3']],
+    [true, ['0', '1', '2', '3']],
+  ])('is audited only if it is true or false, with celeriac_hide_arguments %s', async (isHidden, details) => {
+    const own = await startJobApi(server.freshDb(), { celeriacHideArguments: isHidden });
+    const id = await own.manager.createJob('approval');
+    for (const [name, value] of [true, false, 'true', { approved: true }].entries())
+      await own.ask(keyOf('root'), 'POST', `/jobs/${id}/values`, { name: String(name), value });
+    const entries = (await own.app.broker.command('XRANGE', 'celeriac:audit', '-', '+')) as [string, string[]][];
+    expect(entries.map(([, fields]) => fields[fields.indexOf('detail') + 1])).toEqual(details);
+  });
+
   test('reaches a job through the built-in task, even before the job is known', async () => {
     const job = approval();
     await work();
