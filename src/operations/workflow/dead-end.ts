@@ -22,7 +22,10 @@ export async function isDeadEnd(ports: OperationsPorts, id: string): Promise<boo
   return (await predecessorsOf(ports, fleet, search, id, past)) === null;
 }
 
-/** A Python worker does not say what follows a task that it runs, so any such task may be part of a replacement. */
+/**
+ * Returns true if an unfinished task descends from this one. It may belong to a workflow that has replaced the task and
+ * ends under its id. That cannot be ruled out, because Python workers do not report which tasks follow a running one.
+ */
 function hasOpenDescendant(past: Past, id: string): boolean {
   const seen = new Set<string>();
   const descends = ({ parentId }: TaskRecord): boolean => {

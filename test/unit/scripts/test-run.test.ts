@@ -30,7 +30,7 @@ describe('the arguments of npm test', () => {
     const files = (each: typeof request): string[] => WITH_FILES.flatMap((suite) => testFilesOf(suite, each));
     expect(files(request).sort()).toEqual([...files(readArguments(['--all'])), ...RELEASE_ONLY].sort());
   });
-  test('a path selects files of every speed', () => {
+  test('a path selects its files among the quick, long and release tests', () => {
     const request = readArguments(['./test/unit/scripts/test-run']);
     expect(request.speeds).toEqual(['quick', 'long', 'release']);
     expect(testFilesOf('unit', request)).toEqual([expect.stringMatching(/test-run\.test\.ts$/)]);
