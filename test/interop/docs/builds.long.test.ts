@@ -9,7 +9,7 @@ import { launch, type RunningWorker } from '../../support/processes.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const [, section = ''] =
-  /^### Building for production\n([^]*?)^## /mu.exec(readFileSync(join(root, 'docs/run/deploying.md'), 'utf8')) ?? [];
+  /^### Building for production\n([^]*?)^###? /mu.exec(readFileSync(join(root, 'docs/run/deploying.md'), 'utf8')) ?? [];
 const blocks = (language: string): string[] =>
   [...section.matchAll(/^```(\w+)\n([^]*?)^```/gmu)].flatMap(([, name, code = '']) =>
     name === language ? [code] : [],
