@@ -2,6 +2,7 @@
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { appModule as adoptedModule } from '../../../src/cli/adopt/typescript.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { COMMAND, Project } from '../../support/adopting.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
@@ -80,6 +81,23 @@ describe.each([
       ]);
     });
 });
+
+test('the build of an adopted project runs its moved tasks with its settings, without the sources', async () => {
+  const page = readFileSync(join(root, 'docs/run/deploying.md'), 'utf8');
+  const lines = /^### Building an adopted project\n[^]*?^```sh\n([^]*?)\n```/mu.exec(page)?.[1]?.split('\n') ?? [];
+  const [adopted, url] = [new Project({ npm_config_offline: 'true' }), server.freshDb()];
+  symlinkSync(project.path('node_modules/.bin'), adopted.path('node_modules/.bin'));
+  adopted.write('package.json', '{ "type": "module" }');
+  adopted.write('tasks.ts', adoptedModule('shop'));
+  adopted.write('settings.json', JSON.stringify({ broker_url: url, result_backend: url }));
+  adopted.write('moved/resize.ts', "import { app } from '../tasks.js';\napp.task('resize', (name: string) => name);");
+  await adopted.celeriac(['init']);
+  expect(await adopted.run('sh', ['-ec', lines.slice(0, -1).join('\n')])).toMatchObject({ code: 0, stdout: '' });
+  for (const name of ['tasks.ts', 'settings.json', 'moved']) rmSync(adopted.path(name), { recursive: true });
+  await launch('sh', ['-c', `cd "$0" && exec ${lines.at(-1)}`, adopted.folder], adopted.env, / ready\./u);
+  const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url, taskDefaultQueue: 'node' }));
+  expect(await call(client, 'resize', 'a.png')).toBe('a.png');
+}, 120_000);
 
 test('a rate spaces the starts of handlers that import their libraries, and their work too if imports lists those', async () => {
   for (const name of ['lazy', 'listed'])
