@@ -349,7 +349,7 @@ describe('a value', () => {
   test('beats a date that has passed before the start only if it came in time, also after a replacement', async () => {
     const order = app.task('order', JOB, async (task, isReplaced: boolean = false) => {
       await task.step('pack', () => undefined);
-      if (!isReplaced) throw await task.replace(app.signature(task.name, { args: [true] }));
+      if (!isReplaced) return task.replace(app.signature(task.name, { args: [true] }));
       return Promise.race([task.waitFor('cancel'), task.sleep('window', new Date(untilMs)).then(() => 'shipped')]);
     });
     const [early, late] = [await order.delay(), await order.delay()];

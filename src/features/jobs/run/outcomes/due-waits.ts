@@ -88,8 +88,7 @@ export class DueWaits {
       const wait = journal.notes('wait').get(name);
       if (wait === undefined || wait.order !== undefined) return [];
       const hasValue = wait.kind === 'value' && journal.values.has(name);
-      // Release 1.3.0 has stored no time for an early value. It is known only to have come by the start of its wait.
-      const arrivalMs = hasValue ? (journal.arrivalOf(name) ?? wait.sinceMs) : Infinity;
+      const arrivalMs = hasValue ? sentAt(journal.arrivalOf(name), wait) : Infinity;
       const atMs = Math.min(arrivalMs, wait.untilMs ?? Infinity);
       return atMs === Infinity ? [] : { name, wait, atMs };
     });
@@ -107,4 +106,10 @@ export class DueWaits {
 /** A step whose start has failed is closed without an end. */
 function namesOf(steps: ReadonlyMap<string, Activity>): string[] {
   return [...steps.values()].flatMap(({ name, isOpen }) => (isOpen ? name : []));
+}
+
+/** An early value has come by the start of its wait, whatever Redis' clock says. Release 1.3.0 has stored no time for it. */
+function sentAt(arrivalMs: number | undefined, { sinceMs }: OpenWaitNote): number {
+  if (arrivalMs === undefined) return sinceMs;
+  return arrivalMs < 0 ? Math.min(-arrivalMs, sinceMs) : arrivalMs;
 }

@@ -441,6 +441,19 @@ describe('a race with a date that passes before the job reaches it', () => {
     expect(await run()).toBe('cancelled');
   });
 
+  test("is won by a value that came before a race that began in time, although Redis' clock is ahead", async () => {
+    const { run, pass, write } = orderOf(race);
+    const [begun, untilMs] = [{ sinceMs: Date.now(), after: 0 }, Date.now() + 60_000];
+    await write({
+      'celeriac:value:cancel': '"cancelled"',
+      'celeriac:arrival:cancel': String(-(untilMs + 1000)),
+      'celeriac:wait:cancel': JSON.stringify({ ...begun, kind: 'value', untilMs: null }),
+      'celeriac:wait:window': JSON.stringify({ ...begun, kind: 'sleep', untilMs }),
+    });
+    pass(600);
+    expect(await run()).toBe('cancelled');
+  });
+
   test('is lost by a value whose time 1.3.0 has not stored', async () => {
     const { run, pass, write } = orderOf(race);
     await write({ 'celeriac:value:cancel': '"cancelled"' });
