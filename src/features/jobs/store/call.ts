@@ -42,8 +42,12 @@ export function inheritedCall(headers: Fields): string | undefined {
 /** Returns the hash of this very attempt. */
 export function hashOf(config: ScopeConfig, { task, args, kwargs, headers }: Call): string {
   const named = Object.entries(argumentsWithoutJob(kwargs, () => false, headers));
-  const parts = [scopedKey(config, headers, task), args, named.sort(([a], [b]) => (a < b ? -1 : 1))];
-  return createHash('sha256').update(textOf(parts)).digest('hex').slice(0, HASH_LENGTH);
+  return digestOf([scopedKey(config, headers, task), args, named.sort(([a], [b]) => (a < b ? -1 : 1))]);
+}
+
+/** Returns the hash of values that have come in a message. */
+export function digestOf(values: readonly unknown[]): string {
+  return createHash('sha256').update(textOf(values)).digest('hex').slice(0, HASH_LENGTH);
 }
 
 /** Reads a call from its message. The decoded arguments of a run do not serve, because its handler may have changed them. */

@@ -10,6 +10,8 @@ export interface KnownJob extends MetaTexts {
   readonly startedAt: string | null;
   /** True if the record has a message, and not that of a call that has ended. */
   readonly hasMessage: boolean;
+  /** The job's carrier as it is stored (carrier.ts). Set only by a read. */
+  readonly carrier?: string | undefined;
 }
 
 /** A job of which nothing is stored. It is also the first guess about a job that was not read. */
@@ -35,6 +37,7 @@ export function parseSnapshot(keys: JobKeys, id: string, found: SnapshotReply): 
       legacyMeta: found.legacyMeta,
       startedAt: record?.startedAt ?? null,
       hasMessage: (fields.has(FIELD.message) || fields.has(FIELD.packedMessage)) && !fields.has(FIELD.hasEnded),
+      carrier: fields.get(FIELD.carrier),
     },
   };
 }

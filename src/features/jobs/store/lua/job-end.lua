@@ -29,7 +29,10 @@ index_job(INDEX, 5)
 
 local has_progress = redis.call('EXISTS', checkpoint, results) > 0
 -- The resume of a failed job needs the results of its children, and its former ids must lead to it.
-if status == 'failed' and has_progress then keep_job(INDEX, ARGV[5]) else redis.call('ZREM', INDEX .. 'kept', ARGV[5]) end
+if status == 'failed' and has_progress then
+  keep_job(INDEX, ARGV[5])
+  redis.pcall('HSET', RECORD, 'had_progress', '1')
+else redis.call('ZREM', INDEX .. 'kept', ARGV[5]) end
 if not has_progress then return 'done' end
 redis.call('EXPIRE', checkpoint, ARGV[14])
 redis.call('EXPIRE', results, ARGV[14])

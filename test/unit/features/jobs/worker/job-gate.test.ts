@@ -32,6 +32,7 @@ function gateOn(
   const ports = {
     store: { ...empty, ...store },
     succession,
+    copies: { needsVerdict: () => false, expectedCarrier: () => '' },
     instance,
     isRedisFull: () => false,
     callOf: () => 'call',
