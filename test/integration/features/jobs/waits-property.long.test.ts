@@ -1,10 +1,12 @@
 /**
- * A generated job has the same outcome and the same effects whether its waits end at once or each one suspends it.
+ * A generated job has the same outcome and the same effects whether its waits end at once or each one suspends it, also
+ * if it replaces itself, or its first message arrives again.
  * CELERIAC_TEST_SEED selects other jobs.
  */
 import { expect, test } from '@jest/globals';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { STANDARD_KEYS } from '../../../../src/features/jobs/store/keys.ts';
 import { Celeriac, JobConflictError, JobManager, type Job } from '../../../../src/index.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
@@ -19,8 +21,6 @@ const server = useRedis();
 const module = join(import.meta.dirname, '../../../fixtures/apps/waits.mjs');
 const seed = Number(process.env['CELERIAC_TEST_SEED'] ?? 1);
 const TIMEOUT_MS = 300_000;
-/** 1.2.0 */
-const RELEASE = 'b2a4dc2';
 
 type Part = Record<string, unknown>;
 
@@ -66,6 +66,21 @@ function randomPart(random: Random, depth: number, mayFail: boolean, grammar = A
     return randomPart(random, depth - 1 - random.below(2), isCaught || (mayFail && !isParallel), grammar);
   });
   return { kind, parts, concurrency };
+}
+
+/** Makes every second job replace itself between two or three parts. */
+function randomProgram(random: Random, n: number, depth: number, mayFail: boolean, grammar = ALL): Part {
+  if (n % 2 === 0) return randomPart(random, depth, mayFail, grammar);
+  const parts = Array.from({ length: 2 + random.below(2) }, () => randomPart(random, depth - 1, mayFail, grammar));
+  return { kind: 'cycles', parts };
+}
+
+/** Makes the job wait for the test before a random leaf. */
+function withHold(random: Random, part: Part): Part {
+  const parts = part['parts'] as Part[] | undefined;
+  if (parts === undefined) return { ...part, heldBy: random.pick(['value', 'call']) };
+  const inner = random.pick(parts);
+  return { ...part, parts: parts.map((each) => (each === inner ? withHold(random, each) : each)) };
 }
 
 /** Adds a step that fails once, at the end of a random block. */
@@ -115,11 +130,29 @@ test.each([
   ['threads', 5, '2'],
   ['prefork', 5, '2'],
 ])(
-  `in pool %s, suspensions change neither outcomes nor effects (seed ${seed})`,
+  `in pool %s, suspensions and a copy of the first message change neither outcomes nor effects (seed ${seed})`,
   async (pool, count, slots) => {
     const random = seededRandom(seed + pool.length);
-    const programs = Array.from({ length: count }, () => randomPart(random, 3, true));
-    const { jobs, logOf, ended, worker } = await open(programs, ['-P', pool, '-c', slots]);
+    const programs = Array.from({ length: count }, (_, n) => withHold(random, randomProgram(random, n, 3, true)));
+    const { app, manager, port, jobs, logOf, ended, worker } = await open(programs, ['-P', pool, '-c', slots]);
+    /** Resolves to false if the job fails before its hold. */
+    const sendCopy = async ({ id, name, program }: (typeof jobs)[number]): Promise<boolean> => {
+      let job = await manager.getJob(id);
+      const hold = () => job.waiting?.steps.find((step) => step.name === 'hold');
+      await until('the hold', async () => hasEnded((job = await manager.getJob(id))) || hold(), TIMEOUT_MS / 2);
+      if (hasEnded(job)) return false;
+      await app.sendTask('waits.program', { args: [name, program, false], taskId: id });
+      const isParked = async () => String(await port.command('HKEYS', STANDARD_KEYS.record(id))).includes('copy:');
+      await until('the copy to stop', () => worker.output().includes(`[${id}] was sent twice`) || isParked());
+      const holder = hold()?.taskId ?? id;
+      await until('the holder', () => manager.findJob(holder));
+      await manager.sendToJob(holder, 'hold', true);
+      return true;
+    };
+    const copies = (await Promise.all(jobs.map(sendCopy))).filter(Boolean);
+    expect(copies.length).toBeGreaterThan(0);
+    await Promise.all(jobs.map(({ id }) => ended(id)));
+    await until('no message to be left', async () => (await port.command('EXISTS', 'celery', 'unacked')) === 0);
     for (const { id, name, program, expected } of jobs) {
       const outcome = outcomeOf(await ended(id));
       expect({ program, outcome, effects: effectsIn(await logOf(name)) }).toEqual({ program, ...expected });
@@ -134,7 +167,7 @@ test(
   `kills change no outcome, and repeat no stored step (seed ${seed})`,
   async () => {
     const random = seededRandom(seed + 100);
-    const programs = Array.from({ length: 12 }, () => randomPart(random, 3, true));
+    const programs = Array.from({ length: 12 }, (_, n) => randomProgram(random, n, 3, true));
     const { jobs, logOf, ended, port, start, worker: first } = await open(programs, ['-c', '20']);
     const lines = async () => (await Promise.all(jobs.map(({ name }) => logOf(name)))).flatMap(effectsIn).length;
     const total = jobs.flatMap(({ expected }) => expected.effects).length;
@@ -159,7 +192,9 @@ test(
   async () => {
     const random = seededRandom(seed + 300);
     const cures = Array.from({ length: 16 }, (_, n) => (n % 2 === 0 ? 'retry' : 'resume'));
-    const programs = cures.map((cure) => withStumble(random, randomPart(random, 2, false, UNCAUGHT), cure));
+    const programs = cures.map((cure, n) =>
+      withStumble(random, randomProgram(random, n >> 1, 2, false, UNCAUGHT), cure),
+    );
     const { jobs, logOf, ended, manager, port } = await open(programs, ['-c', '20']);
     const check = async ({ id, name, program, expected }: (typeof jobs)[number], n: number): Promise<void> => {
       const first = await ended(id);
@@ -172,12 +207,15 @@ test(
   TIMEOUT_MS,
 );
 
-((await whyNotReleased(RELEASE)) === undefined ? test : test.skip)(
-  `a worker of 1.2.0 and a current one continue each other's jobs (seed ${seed})`,
-  async () => {
+((await whyNotReleased('b2a4dc2', 'd65e2d8')) === undefined ? test : test.skip).each([
+  ['1.2.0', 'b2a4dc2', (random: Random) => randomPart(random, 3, true, RELEASED)],
+  ['1.3.0', 'd65e2d8', (random: Random, n: number) => randomProgram(random, n, 3, true)],
+])(
+  `a worker of %s and a current one continue each other's jobs (seed ${seed})`,
+  async (_, release, generate) => {
     const random = seededRandom(seed + 400);
-    const programs = Array.from({ length: 10 }, () => randomPart(random, 3, true, RELEASED));
-    const checkout = await releasedCheckout(RELEASE);
+    const programs = Array.from({ length: 10 }, (__, n) => generate(random, n));
+    const checkout = await releasedCheckout(release);
     // There, `celeriac` is the released package.
     copyFileSync(module, join(checkout, 'waits.mjs'));
     const { jobs, logOf, ended, start, worker: first } = await open(programs, ['-c', '20']);
