@@ -154,14 +154,15 @@ describe('a revoke with terminate', () => {
   });
 
   test('stops the running job that continues the revoked one after two resumes', async () => {
-    const { manager, running, pause, revoke, expectCancelled } = await twoWorkers();
+    const { manager, lines, running, pause, revoke, expectCancelled } = await twoWorkers();
     const first = await pause(await manager.createJob('job'));
     const second = await pause(await manager.resumeJob(first));
     const third = await manager.resumeJob(second);
     await manager.sendToJob(first, 'go');
     await running;
-    await revoke(first, { terminate: true });
+    await revoke(first, { terminate: true, signal: 'SIGKILL' });
     await expectCancelled(third, second, first);
+    expect(lines).toContainEqual(expect.stringContaining(`Terminating ${third} (9)`));
   });
 
   test('cancels a successor that is paused again, and fails its chord', async () => {
