@@ -377,8 +377,8 @@ describe('a message with the id and the arguments of a job runs at once', () => 
 
   test('if the job has sent it', async () => {
     await start(async () => {
-      if (did.length === 0) await send();
-      await busy();
+      if (did.push('run') === 1) await send();
+      await until('the test to go on', () => isOpen);
     });
     await send();
     await runs(2);
