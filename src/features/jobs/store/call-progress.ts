@@ -7,7 +7,7 @@ import {
   type StoredProgress,
 } from '../../../backend/progress.ts';
 import { merged } from '../../../util/values/objects.ts';
-import { STEP_COUNT } from './journal-fields.ts';
+import { NOTE_PREFIXES, OF_RUN, STEP_COUNT, VERSION_FIELD } from './journal-fields.ts';
 import { ttlAfter, type JobKeys } from './keys.ts';
 
 export interface ProgressPorts {
@@ -90,11 +90,22 @@ export class Progress {
     await this.#apply({ kind: 'clear' });
   }
 
-  /** Prepares the id for a rerun or replacement: deletes progress that has a journal, and passes a bare checkpoint on. */
-  async handOver(): Promise<void> {
+  /**
+   * Prepares the id for a rerun or replacement: deletes progress that has a journal, and passes a bare checkpoint on.
+   *
+   * @param isOtherTask - true to pass it on without the version, which says nothing about that task's code
+   */
+  async handOver(isOtherTask = false): Promise<void> {
     const { checkpoint, fields } = await this.#apply({ kind: 'read', withFields: true });
-    if (STEP_COUNT in fields) await this.clear();
-    else if (checkpoint !== null) await this.disown();
+    if (STEP_COUNT in fields) return this.clear();
+    if (checkpoint === null) return;
+    const drop = isOtherTask
+      ? [VERSION_FIELD, NOTE_PREFIXES.replacement + OF_RUN].filter((name) => name in fields)
+      : [];
+    const seconds = this.#ports.keys.settings.checkpointSeconds;
+    if (drop.length > 0)
+      await this.#apply({ kind: 'write', checkpoint, keepsCheckpoint: true, fields: {}, drop, seconds });
+    await this.disown();
   }
 
   /** Leaves the progress to the next call that writes under this id. */

@@ -31,7 +31,10 @@ async function deploy(handler: Handler, options = {}): Promise<string[]> {
   const app = autoClose(new Celeriac('jobs', { brokerUrl: url, resultBackend: url }));
   app.configure({ logger: keepingLogger(lines) });
   app.task('echo', (text: string) => text);
-  app.task('other', { job: true }, () => 'other');
+  app.task('other', { bind: true, job: true }, async (task) => {
+    await task.step('first', () => 0);
+    return task.request.retries > 0 ? 'other' : task.retry({ countdown: 0 });
+  });
   app.task('job', { bind: true, job: true, ...options }, (task, from: number = 0) => handler(task, from));
   const worker = testWorker(app);
   await worker.start();
