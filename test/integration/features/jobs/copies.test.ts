@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/keys.ts';
 import { Celeriac, chain, Ignore, JobManager, type TaskContext } from '../../../../src/index.ts';
+import { unwrapEntry } from '../../../../src/protocol/redelivery.ts';
 import { TestCluster } from '../../../support/cluster.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
@@ -162,7 +163,7 @@ describe('a copy is dropped', () => {
       ['LRANGE', 'celery', 0, -1],
       ['HVALS', 'unacked'],
     ]);
-    const message = (queued as string[])[0] ?? JSON.stringify(JSON.parse((held as string[])[0] as string)[0]);
+    const message = (queued as string[])[0] ?? unwrapEntry((held as string[])[0] as string).raw;
     await startWorker();
     await until('the run', () => did.length > 0);
     await app.broker.command('LPUSH', 'celery', message);
@@ -194,7 +195,7 @@ describe('a copy is dropped', () => {
     app.task('first', { bind: true }, async (task) => {
       const again = () => task.replace(app.signature('ping'));
       await again().catch(() => undefined);
-      throw await again();
+      return again();
     });
     await startWorker();
     await chain(app.signature('first'), app.signature('refund').set({ taskId: ID })).applyAsync();
@@ -207,7 +208,7 @@ describe('a copy is dropped', () => {
   test('while the job is paused in a later cycle, which the resume then continues', async () => {
     await start(async (task, month) => {
       await pay(task, month);
-      if (month === 0) throw await task.replace(app.signature('refund', { args: [1] }));
+      if (month === 0) await task.replace(app.signature('refund', { args: [1] }));
       await task.waitFor('go');
     });
     await send();
@@ -230,7 +231,7 @@ describe('a copy is parked', () => {
   async function betweenCycles(): Promise<void> {
     await start(async (task, month) => {
       await pay(task, month);
-      if (!isOpen) throw await task.replace(app.signature('refund', { args: [1], queue: 'other' }));
+      if (!isOpen) await task.replace(app.signature('refund', { args: [1], queue: 'other' }));
     });
     await send();
     await until('the replacement', async () => (await record('HEXISTS', 'ignored')) === 1);
@@ -291,7 +292,7 @@ describe('a copy is parked', () => {
   test('and dropped if the message of the job is late but still there', async () => {
     await start(async (task, month) => {
       await pay(task, month);
-      throw await task.replace(app.signature('refund', { args: [1] }).set({ countdown: 3600 }));
+      await task.replace(app.signature('refund', { args: [1] }).set({ countdown: 3600 }));
     });
     await send();
     await until('the replacement', async () => (await record('HEXISTS', 'ignored')) === 1);
@@ -335,7 +336,10 @@ describe('a message with the id and the arguments of a job runs at once', () => 
     ['success', () => undefined],
     ['failure', () => expect('the payment').toBe('accepted')],
   ])('after its %s', async (_, end) => {
-    await start(async () => (did.push('run'), end()));
+    await start(async () => {
+      did.push('run');
+      end();
+    });
     for (let count = 1; count <= 5; count += 1) {
       await app.asyncResult(ID).forget();
       await (await send()).get().catch(() => undefined);
@@ -397,7 +401,9 @@ describe('a message with the id and the arguments of a job runs at once', () => 
     await send();
     await runs(1);
     await worker.stop('cold');
-    const message = JSON.parse((await app.broker.command('LPOP', 'celery')) as string);
+    const message = JSON.parse((await app.broker.command('LPOP', 'celery')) as string) as {
+      properties: { delivery_tag: string };
+    };
     if (tag === 'another') message.properties.delivery_tag = randomUUID();
     await app.broker.command('LPUSH', 'celery', JSON.stringify(message));
     await startWorker();

@@ -24,7 +24,7 @@ const billing = (next?: string) => async (task: TaskContext, month: number) => {
   stumble(month, 'before the first step');
   await task.step('bill', () => void billed.push(month));
   await task.step('mail', () => stumble(month, 'in a step'));
-  if (month < 3) throw await task.replace(app.signature(next ?? task.name, { args: [month + 1] }));
+  if (month < 3) return task.replace(app.signature(next ?? task.name, { args: [month + 1] }));
   return 'done';
 };
 
