@@ -14,7 +14,7 @@ import { waitsOf } from '../../../protocol/waits.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 import { fieldsWithEndedCalls } from '../store/ended-calls.ts';
-import { hasSteps, statesWhileWaiting } from '../store/ended-waits.ts';
+import { statesWhileWaiting } from '../store/ended-waits.ts';
 import { roundSeconds } from './upkeep.ts';
 
 interface Ports {
@@ -66,10 +66,14 @@ export function serveUnattended(ports: Ports, signal: AbortSignal): Promise<void
           due.map(async ({ field, message }) => {
             const waits = message && waitsOf(message.envelope);
             if (message === null || waits === null) return void plain.push(field);
-            const task = { id: message.taskId ?? '', headers: message.envelope.headers, mayBePaused: true };
+            const task = {
+              id: message.taskId ?? '',
+              headers: message.envelope.headers,
+              mayBePaused: true,
+              mayBeForeign: true,
+            };
             // A worker decides after an error, and if the steps are not here: its app may have another result backend.
-            const isKnown = await hasSteps(ports, task).catch(() => false);
-            const states = isKnown ? await statesWhileWaiting(ports, task, waits).catch(() => null) : null;
+            const states = await statesWhileWaiting(ports, task, waits).catch(() => null);
             if (states === null) ended.push(field);
             else if (waits.untilMs !== null) await messages.wake(queue, [field], (waits.untilMs - Date.now()) / 1000);
           }),
