@@ -28,12 +28,13 @@ function successionOf(known: Readonly<Record<string, Known>>, overrides: object 
   };
   const store = {
     keys: STANDARD_KEYS,
-    redis: { command: async () => null },
+    redis: { command: async (name: string) => (name === 'HMGET' ? [null, null] : null) },
     read: async (ids: readonly string[]) => ids.map(stored),
     readOne: async (id: string) => stored(id),
     setPause: async (id: string) => void done.push(`asked ${id}`),
     setRecord: async () => undefined,
     transitions: { changeMeta: async () => undefined, setStatus: async () => undefined },
+    message: async (id: string) => known[id]?.message ?? null,
     messageIfValid: async (id: string) => known[id]?.message ?? null,
     nameSuccessor: async (id: string, { id: newId, seenInstance }: Candidate) => {
       const { resumedAs = null, instance = null } = known[id]?.record ?? {};
