@@ -11,6 +11,8 @@ import { FINAL_STATUSES, readStatus, type JobStatus } from './store/status.ts';
 import { JobStore, nowIso } from './store/store.ts';
 
 const DAY_MS = 86_400_000;
+/** Smaller than the managers' page, whose check of 1,500 keys can block a busy Redis for more than 20 ms. */
+const PRUNING_PAGE = 100;
 
 /** Deletes the jobs with these statuses that finished more than `days` days ago, and returns their number. */
 export async function cleanupCompletedJobs(
@@ -30,7 +32,7 @@ export async function cleanupCompletedJobs(
   const redis = jobsRedis(backend);
   const store = new JobStore(redis, await jobKeysAt(redis, app.config));
   const cleaned = await forgetOldJobs(store, backend, { statuses: wanted, endedBeforeMs: Date.now() - days * DAY_MS });
-  await pruneIndex(store, backend);
+  await pruneIndex(store, backend, undefined, PRUNING_PAGE);
   return { cleaned };
 }
 

@@ -13,12 +13,17 @@ export const PAGE_SIZE = 500;
 const SCAN_COUNT = 1000;
 
 /** Returns the number of commands that the search for expired jobs took, without those that removed them. */
-export async function pruneIndex(store: JobStore, backend: Backend, signal?: AbortSignal): Promise<number> {
+export async function pruneIndex(
+  store: JobStore,
+  backend: Backend,
+  signal?: AbortSignal,
+  pageSize = PAGE_SIZE,
+): Promise<number> {
   const { keys, index } = store;
   let commands = 0;
   const prune = async (set: string, latestMs: number, pick: (ids: string[]) => Promise<string[]>): Promise<void> => {
     for (let offset = 0; signal?.aborted !== true;) {
-      const ids = await oldestIds(store, set, latestMs, offset, PAGE_SIZE);
+      const ids = await oldestIds(store, set, latestMs, offset, pageSize);
       commands += ids.length === 0 ? 1 : 2;
       if (ids.length === 0) return;
       const expired = await pick(ids);
