@@ -204,9 +204,9 @@ export class Upkeep {
     const { store } = this.#ports;
     const { last, isSent } = await lastSuccessor(store, job);
     const { record } = last;
-    // A manager completes an interrupted resume of a paused job.
+    // A manager completes an interrupted resume of a paused job, and copies the outcome of a successor on a Python worker.
     const isComing = async (): Promise<boolean> =>
-      (!isSent && job.record?.hasEnded === false) || store.hasProgress(last.id);
+      ((!isSent || last.meta !== null) && job.record?.hasEnded === false) || store.hasProgress(last.id);
     if (record === null ? await isComing() : !record.hasEnded) {
       // A manager of an earlier release has not added the successor.
       if (isSent) await this.#kept.add([last.id], Date.now());
