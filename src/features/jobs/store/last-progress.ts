@@ -1,5 +1,6 @@
 /** Keeps a job's last reported progress in its record, because a failure, retry or pause overwrites the PROGRESS state. */
 import type { Backend } from '../../../backend/backend.ts';
+import type { TaskMeta } from '../../../protocol/result-meta.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import { withTimeout } from '../../../util/async/with-timeout.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
@@ -19,18 +20,23 @@ const MAX_MESSAGE_LENGTH = 1000;
 const MAX_WAIT_MS = 2000;
 
 /**
- * Call this before a job's state is overwritten. Never rejects.
+ * Call this before a job's state is overwritten. Returns that state, unless it could not be read in time. Never rejects.
  *
  * @param continues - the earlier jobs that get this job's outcome, and so its progress too
  */
-export function keepLastProgress(ports: Ports, id: string, continues: readonly string[] = []): Promise<void> {
-  return withTimeout(MAX_WAIT_MS, keep(ports, id, continues));
-}
-
-async function keep({ store, backend }: Ports, id: string, continues: readonly string[]): Promise<void> {
-  const { status, result } = await backend.fetch(id);
-  if (status !== 'PROGRESS' || !isObjectNotArray(result)) return;
-  await Promise.all([id, ...continues].map((each) => storeLastProgress(store, each, result)));
+export async function keepLastProgress(
+  { store, backend }: Ports,
+  id: string,
+  continues: readonly string[] = [],
+): Promise<TaskMeta | undefined> {
+  let state: TaskMeta | undefined;
+  const keep = async (): Promise<void> => {
+    const { status, result } = (state = await backend.fetch(id));
+    if (status !== 'PROGRESS' || !isObjectNotArray(result)) return;
+    await Promise.all([id, ...continues].map((each) => storeLastProgress(store, each, result)));
+  };
+  await withTimeout(MAX_WAIT_MS, keep());
+  return state;
 }
 
 export function storeLastProgress(store: JobStore, id: string, progress: Fields): Promise<void> {

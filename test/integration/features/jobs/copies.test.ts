@@ -347,6 +347,20 @@ describe('a message with the id and the arguments of a job runs at once', () => 
     }
   });
 
+  test.each(['completed', 'cancelled'])('after its success, and can wait and be %s', async (end) => {
+    await start(approved);
+    await send();
+    await manager.sendToJob(ID, 'go', true);
+    await hasStatus('completed');
+    await drained();
+    await send();
+    await waits();
+    await (end === 'cancelled' ? manager.cancelJob(ID) : manager.sendToJob(ID, 'go', true));
+    await drained();
+    await hasStatus(end);
+    expect(did).toHaveLength(end === 'cancelled' ? 1 : 2);
+  });
+
   test.each<[string, (task: TaskContext) => Promise<unknown>]>([
     ['Ignore', async () => new Ignore()],
     ['a replacement that has ended', (task) => task.replace(app.signature('ping'))],

@@ -11,6 +11,7 @@ const server = useRedis();
 const MONTHS = [0, 1, 2, 3];
 let app: Celeriac;
 let manager: JobManager;
+let worker: ReturnType<typeof testWorker>;
 let billed: number[];
 /** Where the third month fails, once for each entry. */
 let faults: string[];
@@ -51,7 +52,12 @@ beforeEach(async () => {
   app.task('renewing', { ...job, autoretryFor: [Error], defaultRetryDelay: 0 }, (task) =>
     task.call('child', app.signature('login', { args: [`token ${task.request.retries}`] })),
   );
-  await testWorker(app).start();
+  app.task('bill.waiting', job, async (task, month: number) => {
+    await task.step('bill', () => void billed.push(month));
+    return month === 0 ? task.replace(app.signature(task.name, { args: [1] })) : task.waitFor('go');
+  });
+  worker = testWorker(app);
+  await worker.start();
 });
 
 const ended = (id: string) =>
@@ -113,6 +119,18 @@ test("a parent's retry passes its new arguments to a child that has not replaced
 test('a restart begins with the first call', async () => {
   await resultOf(await manager.restartJob(await failedJob('bill', 'before the first step')));
   expect(billed).toEqual([0, 1, ...MONTHS]);
+});
+
+test('the restart of a paused job begins its current call again, even if no worker has seen the pause', async () => {
+  const id = await manager.createJob('bill.waiting', { args: [0] });
+  await until('the wait', async () => (await manager.getJob(id)).waiting != null);
+  await worker.stop();
+  await manager.pauseJob(id);
+  const restarted = await manager.restartJob(id);
+  await testWorker(app).start();
+  await manager.sendToJob(restarted, 'go', true);
+  await resultOf(restarted);
+  expect(billed).toEqual([0, 1, 1]);
 });
 
 test("other arguments of Python's resume take precedence", async () => {
