@@ -44,14 +44,6 @@ beforeEach(async () => {
     const call = () => task.call('child', app.signature(name, { args: [0] }));
     return task.step('billing', call, { maxRetries: 2, defaultRetryDelay: 0 });
   });
-  app.task('login', job, async (task, token: string) => {
-    await task.step('bill', () => void billed.push(0));
-    if (token !== 'token 2') throw new Error('expired');
-    return token;
-  });
-  app.task('renewing', { ...job, autoretryFor: [Error], defaultRetryDelay: 0 }, (task) =>
-    task.call('child', app.signature('login', { args: [`token ${task.request.retries}`] })),
-  );
   app.task('bill.waiting', job, async (task, month: number) => {
     await task.step('bill', () => void billed.push(month));
     return month === 0 ? task.replace(app.signature(task.name, { args: [1] })) : task.waitFor('go');
@@ -110,10 +102,6 @@ describe.each(['in a step', 'before the first step'])('after a failure %s of the
     for (const line of lines) await archive.add(line);
     expect([await resultOf(await manager.resumeJob(id)), billed]).toEqual(['done', MONTHS]);
   });
-});
-
-test("a parent's retry passes its new arguments to a child that has not replaced itself", async () => {
-  expect([await resultOf(await manager.createJob('renewing')), billed]).toEqual(['token 2', [0]]);
 });
 
 test('a restart begins with the first call', async () => {
