@@ -112,7 +112,9 @@ test('a restart begins with the first call', async () => {
 test('the restart of a paused job begins its current call again, even if no worker has seen the pause', async () => {
   const id = await manager.createJob('bill.waiting', { args: [0] });
   await until('the wait', async () => (await manager.getJob(id)).waiting != null);
+  // The worker closes the app's connections.
   await worker.stop();
+  manager = autoClose(new JobManager(app));
   await manager.pauseJob(id);
   const restarted = await manager.restartJob(id);
   await testWorker(app).start();
