@@ -143,6 +143,22 @@ describe('a revoke with terminate', () => {
     await expect(app.asyncResult(child).get({ timeout: 60 })).rejects.toThrow('revoked');
   });
 
+  test('cancels a waiting job and its child at once, which cancelJob also does after a plain revoke', async () => {
+    const { app, manager, lines, suspended, revoke, expectCancelled } = await twoWorkers();
+    const [terminated, revoked] = await Promise.all([manager.createJob('parent'), manager.createJob('parent')]);
+    const childOf = async (id: string) => {
+      await suspended(id);
+      return app.asyncResult((await manager.getJob(id)).steps?.[0]?.taskId as string);
+    };
+    const children = await Promise.all([terminated, revoked].map(childOf));
+    await revoke(revoked);
+    await until('the discard', () => lines.some((line) => line.includes('Discarding revoked task')));
+    await manager.cancelJob(revoked);
+    await revoke(terminated, { terminate: true });
+    await expectCancelled(terminated);
+    for (const child of children) await expect(child.get({ timeout: 60 })).rejects.toThrow('revoked');
+  });
+
   test('cancels a paused job whose message is still queued', async () => {
     const { app, manager, lines, markPaused, revoke, expectCancelled } = await twoWorkers();
     const id = await manager.createJob('job', { queue: 'later' });
