@@ -3,6 +3,7 @@
  * sweep, refreshing bindings and deleting expired keys. It also reconciles the worker's own records.
  */
 import type { RedisPort } from '../redis/base/port.ts';
+import { layoutOf } from './base/settings.ts';
 import type { MaintenanceCheck } from './base/waiting.ts';
 import type { ChannelOptions } from './channel-options.ts';
 import type { BackgroundRunner } from './background-runner.ts';
@@ -75,6 +76,7 @@ export class Maintenance {
       redis,
       entries,
       instance: membership.instance,
+      own: { layout: layoutOf(this.#options), queues: queues.sources.consumed },
       requeueParked: (queue) => places.recoverParked(queue),
     });
     if (hasExpired && (await recovery.run()) > 0) onRestored();

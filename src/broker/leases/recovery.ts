@@ -15,6 +15,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { blame, type Blame, type RunState } from './crash-suspects.ts';
 import { toFirstList, type EntryReader, type Rewrite } from '../holding/entries.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import { hasUnackedOf } from '../base/settings.ts';
 import { repeatable } from '../base/once.ts';
 import { REQUEUE_INBOXES, REQUEUE_ASIDE, REQUEUE, DEAD_LETTER } from '../holding/scripts.ts';
 import { Leases } from './leases.ts';
@@ -35,6 +36,8 @@ export interface RecoveryOptions {
    * Requeues a queue's messages that wait in Redis for their ETA, unless a live celeriac worker consumes that queue.
    */
   readonly requeueParked: (queue: string) => Promise<number>;
+  /** This worker's layout and queues. If given, `run` leaves the workers of an app with another layout to that app. */
+  readonly own?: { readonly layout: string; readonly queues: readonly string[] };
 }
 
 /** The fields of the `member:<instance>` hash, as the JOIN script writes them. All values are strings. */
@@ -50,9 +53,13 @@ export interface MemberRecord extends RunState {
   readonly queues: string;
   /** JSON array of the worker's temporary bindings, each as [full key of the binding set, set member]. */
   readonly bindings: string;
+  /** The layout of its keys (base/settings.ts). Releases up to 1.3.0 record none. */
+  readonly layout: string;
 }
 
 const CHUNK = 200;
+/** A dead worker with another layout is left alone for this long, because its app may never come back. */
+const FOREIGN_SECONDS = 86_400;
 
 export class Recovery {
   readonly #options: RecoveryOptions;
@@ -65,14 +72,29 @@ export class Recovery {
   async run(): Promise<number> {
     const { redis, keys, instance } = this.#options;
     const { leases } = await Leases.of(redis).read(keys);
-    const dead = leases.filter(({ liveness }) => liveness === 'dead').map((lease) => lease.instance);
+    const dead = leases.filter(({ liveness }) => liveness === 'dead');
     // A worker that shut down normally during an outage could not record that, so no task is blamed for its death.
     const isCauseKnown = Leases.of(redis).areTrusted(2);
     let messages = 0;
     // This process appears in `dead` itself if it was suspended for longer than its lease. It is evidently alive and
     // still handling its messages, so skip it. Its next renewal extends the lease, or makes it register again.
-    for (const member of dead) if (member !== instance) messages += await this.recover(member, { isCauseKnown });
+    for (const { instance: member, secondsLeft } of dead)
+      if (member !== instance && (secondsLeft < -FOREIGN_SECONDS || !(await this.#isForeign(member))))
+        messages += await this.recover(member, { isCauseKnown });
     return messages;
+  }
+
+  /** Returns true if this worker would not find a dead worker's messages, or may put them into lists that no worker reads. */
+  async #isForeign(member: string): Promise<boolean> {
+    const { redis, keys, own } = this.#options;
+    if (own === undefined) return false;
+    const [layout, queues] = (await redis.command('HMGET', keys.member(member), 'layout', 'queues')) as (
+      | string
+      | null
+    )[];
+    if (layout == null || layout === own.layout) return false;
+    // The same app may have changed its priority settings.
+    return !hasUnackedOf(layout, keys) || !parseList(queues ?? undefined).some((queue) => own.queues.includes(queue));
   }
 
   /**
