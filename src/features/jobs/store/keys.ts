@@ -15,6 +15,7 @@
  *
  * From a job's start to its end, only its log and its older meta expire (../upkeep/lifetime.ts).
  */
+import { brokerSettings, layoutOf } from '../../../broker/base/settings.ts';
 import { isGiven, type Config } from '../../../config/config.ts';
 import { inHashSlotOf } from '../../../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisPort } from '../../../redis/base/port.ts';
@@ -32,6 +33,8 @@ export interface JobKeySettings {
   readonly logPrefix: string;
   readonly logSeconds: number;
   readonly logLines: number;
+  /** Returns the layout of the broker to which this process sends jobs (broker/base/settings.ts). */
+  readonly layout?: () => string;
 }
 
 const DAY = 86_400;
@@ -170,6 +173,7 @@ export function ttlAfter(timeMs: number | null, seconds: number): number {
  * backend's `values`, which adds the prefix itself.
  */
 export function jobKeys(config: Config, clusterPrefix = ''): JobKeys {
+  let layout: string | undefined;
   return new JobKeys(
     {
       metaPrefix: config.celeriacJobMetaPrefix,
@@ -183,6 +187,7 @@ export function jobKeys(config: Config, clusterPrefix = ''): JobKeys {
       logPrefix: config.celeriacJobLogPrefix,
       logSeconds: config.celeriacJobLogExpires,
       logLines: config.celeriacJobLogMaxLines,
+      layout: () => (layout ??= layoutOf(brokerSettings(config, 'write'))),
     },
     clusterPrefix,
   );

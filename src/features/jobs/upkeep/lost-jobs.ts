@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { boundQueues } from '../../../broker/admin/bound-queues.ts';
 import { BrokerKeys } from '../../../broker/base/keys.ts';
-import { brokerSettings, type BrokerSettings } from '../../../broker/base/settings.ts';
+import { brokerSettings, layoutOf, type BrokerSettings } from '../../../broker/base/settings.ts';
 import { createdAtMs, type Member } from '../../../broker/places/members.ts';
 import { Places } from '../../../broker/places/places.ts';
 import { UNRESPONSIVE } from '../../../broker/places/python-consumers.ts';
@@ -198,7 +198,7 @@ export class LostJobs {
     const { id, meta, record } = job;
     if (this.isForeign(job)) return;
     // No process has ever seen its message, which may be at another broker. So it is left to its TTL.
-    if (!this.#isOwn(job)) return this.#kept.release(job);
+    if (!this.#isOwn(job)) return (await this.#hasLayoutOf(id)) ? this.#kept.release(job) : undefined;
     if (record?.missingSinceMs == null) return store.setRecord(id, { missingSince: String(Date.now()) });
     const missingMs = Date.now() - record.missingSinceMs;
     if (missingMs < intervalMs) return;
@@ -226,6 +226,13 @@ export class LostJobs {
       return;
     if (missingMs < UNKNOWN_MS && mayHide(parked?.queue)) return;
     await failLostJob(this.#ports, id, message, 'is gone, for example because its queue was purged');
+  }
+
+  /** Returns false for a job that has not started, and whose message was sent to lists that this process does not search. */
+  async #hasLayoutOf(id: string): Promise<boolean> {
+    const { redis, keys } = this.#ports.store;
+    const layout = (await redis.command('HGET', keys.record(id), FIELD.layout)) as string | null;
+    return !layout || layout === layoutOf(this.#settings);
   }
 
   /** A message may be on another server of the URL, or with a Python worker, which shows nothing of a task that it runs. */

@@ -631,6 +631,21 @@ describe('an app that shares the database, or a manager without the app,', () =>
     await shop.is(id, 'completed');
   });
 
+  test('does not let the pause or value of a queued job expire whose list it cannot see', async () => {
+    const url = server.freshDb();
+    const shop = await open({ ...QUICK, brokerTransportOptions: OTHER_PRIORITIES }, url);
+    const other = await open(QUICK, url);
+    const paused = await shop.manager.createJob('order', { priority: 5 });
+    const { id: approved } = await shop.order.applyAsync({ priority: 5 });
+    await shop.manager.pauseJob(paused);
+    await shop.manager.sendToJob(approved, 'approval', 'yes');
+    await checkTwice(other.app, 25);
+    expect(await shop.ttls(shop.keys.pause(paused), shop.keys.results(approved))).toEqual([-1, -1]);
+    await shop.app.broker.command('DEL', 'celery:5');
+    await shop.manager.start();
+    await Promise.all([paused, approved].map(shop.released));
+  });
+
   test('does not take over a job that it can see, and that has named the broker by another address', async () => {
     const url = server.freshDb();
     const shop = await open({ brokerTransportOptions: OTHER_PRIORITIES }, url);
