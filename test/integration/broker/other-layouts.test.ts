@@ -21,7 +21,7 @@ async function deadWorker(url: string, queue: string, options: Partial<ChannelOp
   await channel.start();
   await until('the delivery', () => deliveries.length === 1);
   const { instance } = channel;
-  await channel.destroy();
+  channel.destroy();
   await redis.command('ZADD', members, 'XX', Date.now() / 1000 - 1, instance);
   return instance;
 }
