@@ -168,7 +168,7 @@ const ROWS: readonly Row[] = [
     },
   },
   {
-    edit: 'remove the step around a caught timeout',
+    edit: 'remove a step whose function catches the timeout of a `waitFor`',
     before: steps((task) => task.step('outer', () => payment(0.001)(task))),
     after: becomes(steps(payment(3600))),
     check: async (id) => {
