@@ -59,5 +59,7 @@ test('a value that was queued before the only server became full reaches its job
   await approve();
   await limit(1);
   await app.control.addConsumer('celery');
-  expect(await job.get({ timeout: 60 })).toBe(true);
+  // `get` would subscribe, which a full Redis 8.8 refuses.
+  await until('the end of the job', () => job.ready());
+  expect(await job.meta()).toMatchObject({ status: 'SUCCESS', result: true });
 });
