@@ -1,4 +1,4 @@
-/** Tells which `version` of its task a job needs. The version gate enforces that, and `why` reports it. */
+/** Finds the `version` of its task that a job needs. The version gate enforces that, and `why` reports it. */
 import { loads } from '../../../protocol/serializers/json.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import type { Progress } from './call-progress.ts';

@@ -37,7 +37,7 @@ const PAUSE_MS_PER_MESSAGE = 20;
 /** A job gets this long to end if its message may be where no search can see it. */
 const UNKNOWN_MS = 86_400_000;
 
-/** Tells whether a search can miss a message of this queue. Only that of a suspended job is known: a retry may go to any. */
+/** Returns true if a search can miss a message of this queue. The queue is known only for a suspended job, not for a retry. */
 type MayHide = (queue: string | undefined) => boolean;
 
 export class LostJobs {
