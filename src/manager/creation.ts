@@ -16,7 +16,8 @@ import { parseIso8601 } from '../protocol/values/iso8601.ts';
 import { withSendMark, type JobSender } from './job-sender.ts';
 import { isJobId } from './job.ts';
 import type { JobReader } from './reader.ts';
-import { checkArguments, messageOf, optionsOfTask, shownArguments } from './sending.ts';
+import { optionsOfTask, shownArguments } from '../features/jobs/store/send-again.ts';
+import { checkArguments, messageOf } from './sending.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 
 /** Options of `JobManager.createJob()`: the send options, and the data by which jobs are listed. */

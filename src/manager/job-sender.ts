@@ -9,7 +9,7 @@ import type { JobMeta } from '../features/jobs/store/meta.ts';
 import { continuedJobs, ownerOf } from '../features/jobs/store/resume-links.ts';
 import { parseTimestamp, type JobStore } from '../features/jobs/store/store.ts';
 import { setTimeout } from '../util/async/timers.ts';
-import { sendAgain } from './sending.ts';
+import { sendAgain } from '../features/jobs/store/send-again.ts';
 
 /** If a job is still unsent this long after its creation, the process that created it is assumed to have crashed. */
 const SENDING_MS = 10_000;

@@ -1,7 +1,8 @@
 import { expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { Celeriac } from '../../../src/index.ts';
-import { checkArguments, optionsOfTask } from '../../../src/manager/sending.ts';
+import { optionsOfTask } from '../../../src/features/jobs/store/send-again.ts';
+import { checkArguments } from '../../../src/manager/sending.ts';
 
 test("a job is sent with its task's options, including annotations", () => {
   const app = new Celeriac('jobs', { taskAnnotations: { report: { priority: 3 } } });
