@@ -39,6 +39,7 @@ beforeEach(async () => {
   app.task('bill', job, billing());
   app.task('bill.by_message', { bind: true }, billing());
   app.task('bill.first', job, billing('bill'));
+  app.task('bill.then_waiting', job, billing('bill.waiting'));
   app.task('bill.dead_letters', { ...job, deadLetterQueue: 'failed' }, billing());
   app.task('parent', job, (task, name: string) => {
     const call = () => task.call('child', app.signature(name, { args: [0] }));
@@ -65,8 +66,8 @@ async function failedJob(name: string, ...where: string[]): Promise<string> {
 const resultOf = (id: string) => app.asyncResult(id).get({ timeout: 60 });
 
 /** Sends what a Python job manager sends. */
-const pythonResume = (id: string, args: unknown[]) =>
-  app.sendTask('bill', { args, kwargs: { original_job_id: id }, headers: { metadata: { resumed_from: id } } });
+const pythonResume = (id: string, args: unknown[], name = 'bill') =>
+  app.sendTask(name, { args, kwargs: { original_job_id: id }, headers: { metadata: { resumed_from: id } } });
 
 describe.each(['in a step', 'before the first step'])('after a failure %s of the third month', (where) => {
   test.each(['bill', 'bill.by_message', 'bill.first'])('two resumes of %s bill each month once', async (name) => {
@@ -80,10 +81,15 @@ describe.each(['in a step', 'before the first step'])('after a failure %s of the
     expect([await resultOf(await manager.createJob('parent', { args: [name] })), billed]).toEqual(['done', MONTHS]);
   });
 
-  test.each([[[]], [[0]]])("two of Python's resumes with the arguments %j bill each month once", async (args) => {
-    const first = await pythonResume(await failedJob('bill', where, where), args);
+  test.each([
+    ['bill', []],
+    ['bill', [0]],
+    ['bill.first', []],
+    ['bill.first', [0]],
+  ])("two of Python's resumes of %s with the arguments %j bill each month once", async (name, args) => {
+    const first = await pythonResume(await failedJob(name, where, where), args, name);
     await ended(first.id);
-    expect([await resultOf((await pythonResume(first.id, args)).id), billed]).toEqual(['done', MONTHS]);
+    expect([await resultOf((await pythonResume(first.id, args, name)).id), billed]).toEqual(['done', MONTHS]);
   });
 
   test('a requeued dead letter and a resume bill each month once', async () => {
@@ -123,8 +129,18 @@ test('the restart of a paused job begins its current call again, even if no work
   expect(billed).toEqual([0, 1, 1]);
 });
 
-test("other arguments of Python's resume take precedence", async () => {
-  await resultOf((await pythonResume(await failedJob('bill', 'before the first step'), [3])).id);
+test("Python's resume of a paused job goes on in the task that has replaced the first, and answers the old id", async () => {
+  const id = await manager.createJob('bill.then_waiting', { args: [0] });
+  await until('the wait', async () => (await manager.getJob(id)).waiting != null);
+  await manager.pauseJob(id);
+  const resumed = await pythonResume(id, [0], 'bill.then_waiting');
+  await until('the resume', async () => (await manager.getJob(id)).resumedAs === resumed.id);
+  await manager.sendToJob(id, 'go', 'yes');
+  expect([await resultOf(resumed.id), await resultOf(id), billed]).toEqual(['yes', 'yes', [0, 1]]);
+});
+
+test.each(['bill', 'bill.first'])("other arguments of Python's resume of %s take precedence", async (name) => {
+  await resultOf((await pythonResume(await failedJob(name, 'before the first step'), [3], name)).id);
   expect(billed).toEqual([0, 1, 3]);
 });
 
