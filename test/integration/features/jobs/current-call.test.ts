@@ -139,6 +139,14 @@ test("Python's resume of a paused job goes on in the task that has replaced the 
   expect([await resultOf(resumed.id), await resultOf(id), billed]).toEqual(['yes', 'yes', [0, 1]]);
 });
 
+test("Python's resume of the first task with other arguments gets no steps of the paused task that has replaced it", async () => {
+  const id = await manager.createJob('bill.then_waiting', { args: [0] });
+  await until('the wait', async () => (await manager.getJob(id)).waiting != null);
+  await manager.pauseJob(id);
+  await until('the pause', async () => (await app.asyncResult(id).state()) === 'PAUSED');
+  expect([await resultOf((await pythonResume(id, [3], 'bill.then_waiting')).id), billed]).toEqual(['done', [0, 1, 3]]);
+});
+
 test.each(['bill', 'bill.first'])("other arguments of Python's resume of %s take precedence", async (name) => {
   await resultOf((await pythonResume(await failedJob(name, 'before the first step'), [3], name)).id);
   expect(billed).toEqual([0, 1, 3]);
