@@ -147,6 +147,14 @@ test("Python's resume of the first task with other arguments gets no steps of th
   expect([await resultOf((await pythonResume(id, [3], 'bill.then_waiting')).id), billed]).toEqual(['done', [0, 1, 3]]);
 });
 
+test("Python's resume keeps its countdown when it is sent on to another task", async () => {
+  const headers = { metadata: { resumed_from: await failedJob('bill.first', 'in a step') } };
+  const { id } = await app.sendTask('bill.first', { headers, countdown: 3600 });
+  const statusOf = async () => (await manager.findJob(id))?.status ?? 'pending';
+  await until('its arrival', async () => (await statusOf()) !== 'pending');
+  expect(await statusOf()).toBe('scheduled');
+});
+
 test.each(['bill', 'bill.first'])("other arguments of Python's resume of %s take precedence", async (name) => {
   await resultOf((await pythonResume(await failedJob(name, 'before the first step'), [3], name)).id);
   expect(billed).toEqual([0, 1, 3]);
