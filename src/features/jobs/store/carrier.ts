@@ -19,10 +19,13 @@ type Followers = Pick<MessageRecord, 'callbacks' | 'errbacks' | 'chain' | 'chord
  * replaced, and the tasks that follow it.
  */
 export function callKeyOf(call: string, nesting: number, of: Followers): string {
-  const followers = [of.callbacks, of.errbacks, of.chain, of.chord, of.groupId, of.groupIndex].map((each) =>
-    Array.isArray(each) && each.length === 0 ? null : (each ?? null),
-  );
-  return `${call}:${nesting}:${followers.every((each) => each === null) ? '' : digestOf(followers.map(withoutSender))}`;
+  const followers = [of.callbacks, of.errbacks, of.chain, of.chord, of.groupId, of.groupIndex];
+  if (followers.every(isNone)) return `${call}:${nesting}:`;
+  return `${call}:${nesting}:${digestOf(followers.map((each) => (isNone(each) ? null : withoutSender(each))))}`;
+}
+
+function isNone(follower: unknown): boolean {
+  return follower == null || (Array.isArray(follower) && follower.length === 0);
 }
 
 /** Removes `reply_to` from signatures, because it differs if another process sends the same canvas again. */
