@@ -77,7 +77,7 @@ export class JobSender {
     const message = await store.message(id);
     if (message === null) return;
     const eta = record.etaMs === null ? null : new Date(record.etaMs);
-    await this.send(id, meta, (mark) => sendAgain(this.#app, id, withSendMark(message, mark), eta));
+    await this.send(id, meta, (mark) => sendAgain(this.#app, id, withSendMark(message, mark), { eta }));
     const [resumed] = await continuedJobs(store, id, message.headers, ownerOf(stored));
     if (resumed !== undefined) await store.setRecord(resumed, { isResumeSent: '1' });
   }

@@ -35,12 +35,17 @@ export function shownArguments(
   };
 }
 
+export interface SendTimes {
+  readonly eta?: Date | null;
+  readonly expires?: Date | null;
+}
+
 /** Publishes a stored message with the given task id. */
 export async function sendAgain(
   app: CoreApp,
   id: string,
   message: MessageRecord,
-  eta: Date | null = null,
+  { eta = null, expires = null }: SendTimes = {},
 ): Promise<void> {
   const { config } = app;
   const own = optionsOfTask(app, app.registry.find(message.task));
@@ -58,6 +63,7 @@ export async function sendAgain(
     ...shownArguments(config, message),
     headers: message.headers,
     eta,
+    expires,
     rootId: message.rootId,
     parentId: message.parentId,
     groupId: message.groupId,

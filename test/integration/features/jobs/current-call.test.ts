@@ -155,6 +155,23 @@ test("Python's resume keeps its countdown when it is sent on to another task", a
   expect(await statusOf()).toBe('scheduled');
 });
 
+test.each(['bill', 'bill.first'])("Python's resume of %s does not run after it has expired", async (name) => {
+  const headers = { metadata: { resumed_from: await failedJob(name, 'in a step') } };
+  const { id } = await app.sendTask(name, { headers, expires: new Date(Date.now() - 1000) });
+  await expect(resultOf(id)).rejects.toThrow('expired');
+});
+
+test("Python's resume that is sent on twice bills each month once", async () => {
+  const id = await manager.createJob('bill.then_waiting', { args: [0] });
+  await until('the wait', async () => (await manager.getJob(id)).waiting != null);
+  await manager.pauseJob(id);
+  const options = { taskId: 'resumed', headers: { metadata: { resumed_from: id } } };
+  await Promise.all([app.sendTask('bill.then_waiting', options), app.sendTask('bill.then_waiting', options)]);
+  await until('the resume', async () => (await manager.getJob(id)).resumedAs === 'resumed');
+  await manager.sendToJob(id, 'go', 'yes');
+  expect([await resultOf('resumed'), billed]).toEqual(['yes', [0, 1]]);
+});
+
 test.each(['bill', 'bill.first'])("other arguments of Python's resume of %s take precedence", async (name) => {
   await resultOf((await pythonResume(await failedJob(name, 'before the first step'), [3], name)).id);
   expect(billed).toEqual([0, 1, 3]);
