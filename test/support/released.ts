@@ -30,6 +30,7 @@ export const RELEASES = [
   'ffc54dd',
   'b2a4dc2',
   'd65e2d8',
+  '054f7bd',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
