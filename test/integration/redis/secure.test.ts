@@ -314,23 +314,20 @@ describe('Sentinel', () => {
       '--masterauth',
       'data',
     ]);
-    sentinels = await Promise.all(
-      [1, 2].map(async () => {
-        const sentinel = await sentinelServer();
-        const admin = open(`redis://:watch@127.0.0.1:${sentinel.port}`);
-        await admin.command('SENTINEL', 'MONITOR', 'mymaster', '127.0.0.1', master.port, 1);
-        await admin.command('SENTINEL', 'SET', 'mymaster', 'auth-pass', 'data');
-        await admin.command('SENTINEL', 'SET', 'mymaster', 'failover-timeout', 5_000);
-        return sentinel;
-      }),
-    );
+    // In the file, because Sentinel 6.2 does not authenticate a connection that it has opened before SENTINEL SET.
+    const settings = [
+      `sentinel monitor mymaster 127.0.0.1 ${master.port} 1`,
+      'sentinel auth-pass mymaster data',
+      'sentinel failover-timeout mymaster 5000',
+    ];
+    sentinels = await Promise.all([sentinelServer(settings), sentinelServer(settings)]);
   });
 
   /** Starts a Sentinel, which requires a writable configuration file. */
-  async function sentinelServer(): Promise<TestServer> {
+  async function sentinelServer(settings: string[] = []): Promise<TestServer> {
     const directory = tempFolder();
     const path = join(directory, 'sentinel.conf');
-    await writeFile(path, 'requirepass watch\n');
+    await writeFile(path, ['requirepass watch', ...settings, ''].join('\n'));
     return startServer([], { first: [path, '--sentinel'] });
   }
 
