@@ -127,7 +127,12 @@ describe('keepOrder tasks start in order', () => {
     const second = await send('change', '2');
     await send('plain', 'plain');
     await Promise.all([untilWaiting(1), untilStarts(1)]);
-    expect([starts, await waitsFor(second)]).toMatchObject([['plain'], { kind: 'limit', reason: 'unsorted' }]);
+    const report = await client.why(second.id, { timeout: 0.5 });
+    expect([starts, report.place, report.waitsFor]).toEqual([
+      ['plain'],
+      'limited',
+      expect.objectContaining({ kind: 'limit', reason: 'unsorted' }),
+    ]);
     late.pass();
     await untilStarts(3);
     expect(starts).toEqual(['plain', '1', '2']);
