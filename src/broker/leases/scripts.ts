@@ -35,7 +35,7 @@ export const JOIN = defineScript({
     ],
     args: [instance, Math.ceil(leaseSeconds), ...Object.entries(record).flat()],
   }),
-  reply: reply.ignored,
+  reply: reply.flag,
 });
 
 /**

@@ -2,7 +2,8 @@
 -- parked messages to a queue. The caller supplies each message already marked as redelivered, because re-encoding JSON
 -- in Lua would lose data.
 --
--- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 the owner set (held, parked or waiting), 5 members, 6... the lists
+-- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 the owner set (held, parked or waiting), 5 members, then the
+--       record of the instance in ARGV[4] if there is one, then the lists
 -- ARGV  1 and 2 for `once`, 3 'LPUSH' (back of the queue) or 'RPUSH' (front), 4 an instance that must be dead, or '',
 --       5... for each message: field, full key of its list, the message, the entry that it must still have or ''
 -- Returns { number requeued, 1 if the instance in ARGV[4] is alive }. A field that the owner has lost is only removed
@@ -30,6 +31,10 @@ return once(function()
       delete_entries(unacked_key, index_key, owner_key, field)
       count = count + 1
     end
+  end
+  -- From now on, that instance cannot renew its lease (../../leases/lua/lease.lua).
+  if dead_instance ~= '' and count > 0 and redis.call('ZSCORE', members_key, dead_instance) then
+    redis.call('HSET', KEYS[6], 'recovering', 1)
   end
   return { count, 0 }
 end)

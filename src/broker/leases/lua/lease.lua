@@ -2,6 +2,14 @@
 --- @include "redis/lua/full-memory.lua"
 --- @include "broker/lua/expire-later.lua"
 
+-- Returns false once another process has begun to requeue the instance's messages. It may die before it deregisters the
+-- instance, which would then go on with messages that it no longer has.
+--
+-- KEYS and ARGV as for `write_lease`
+local function is_member()
+  return redis.call('ZSCORE', KEYS[1], ARGV[1]) and redis.call('HEXISTS', KEYS[2], 'recovering') == 0
+end
+
 -- Records when and on which server the lease was written, from which readers detect outages (outage-traces.ts).
 local function record_renewal(member_key, lease_seconds)
   local node, before = unpack(redis.call('HMGET', member_key, 'node', 'renewed'))

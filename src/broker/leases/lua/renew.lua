@@ -10,9 +10,9 @@
 --- @include "broker/lua/scores.lua"
 --- @include "broker/leases/lua/lease.lua"
 
-local members_key, index_key, held_key = KEYS[1], KEYS[5], KEYS[6]
+local index_key, held_key = KEYS[5], KEYS[6]
 
-if not redis.call('ZSCORE', members_key, ARGV[1]) then return nil end
+if not is_member() then return nil end
 write_lease(7)
 record_renewal(KEYS[2], ARGV[2])
 
