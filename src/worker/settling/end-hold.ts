@@ -16,6 +16,7 @@ export async function endHold(
   crashes?: Crashes,
 ): Promise<void> {
   if (!request.takeAck()) return;
-  if (action !== 'ack') events.rejected(request, action === 'requeue');
+  // Monitors show a task's last event, which must come from the worker that has the message now.
+  if (action !== 'ack' && !request.isFenced) events.rejected(request, action === 'requeue');
   await (action === 'requeue' ? request.delivery.requeue(crashes) : request.delivery.ack());
 }

@@ -40,6 +40,7 @@ import { signals } from '../../signals/signals.ts';
 import { needsEndCallbacks } from '../../tasks/hooks.ts';
 import { isSuspended, type SuccessOutcome } from '../../tasks/outcome/outcome.ts';
 import type { RequestOutcome } from '../request/end.ts';
+import type { GateResult } from '../request/gate-result.ts';
 import { isInstrumented } from '../../tasks/tracing/instruments.ts';
 import type { Request } from '../request/request.ts';
 import { emitInternalError } from '../reporting/worker-signals.ts';
@@ -88,7 +89,7 @@ export class Settlement {
    */
   async settle(request: Request, outcome: RequestOutcome): Promise<void> {
     const { ports } = this;
-    const mayEnd = request.startedAt !== null || ports.features.mayEnd(request);
+    const mayEnd = request.startedAt !== null || this.#mayEndWithoutRun(request);
     if (mayEnd !== true && !(await mayEnd)) return;
     request.advance('settle');
     request.end = outcome;
@@ -144,6 +145,13 @@ export class Settlement {
     const { hostname } = this.ports;
     const result = { pid: request.workerPid ?? process.pid, hostname };
     await storeState(request, { state: 'STARTED', result }, this.ports);
+  }
+
+  #mayEndWithoutRun(request: Request): GateResult {
+    const { ownership, features } = this.ports;
+    const isOwn = ownership.check(request);
+    if (isOwn === true) return features.mayEnd(request);
+    return isOwn && isOwn.then((passes) => passes && features.mayEnd(request));
   }
 
   async #settleOther(request: Request, outcome: Exclude<RequestOutcome, SuccessOutcome>): Promise<void> {

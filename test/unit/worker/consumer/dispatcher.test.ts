@@ -30,6 +30,7 @@ function stagesWith({
   return {
     gates: { pending: 0 },
     acceptance: { accept },
+    ownership: { beforeOutcome: () => undefined },
     settlement: { settle },
     features: { left: () => undefined, hasAborted: () => false },
   };

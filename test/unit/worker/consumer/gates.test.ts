@@ -43,6 +43,7 @@ function rig(given: Given = {}, steps: string[] = []) {
         void steps.push('reason' in end ? String(end.reason) : end.kind),
     },
     features: new Features(() => [{ left: passes('left') }]),
+    ownership: { check: () => true },
     taskEvents: { received: () => undefined },
     rateLimits: { admit: passes('rate limit'), requeueIfFull: () => undefined },
     channel: { membership: { falselyDeclaredDead: given.outlived } },

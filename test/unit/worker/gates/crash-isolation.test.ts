@@ -50,6 +50,7 @@ function start(given: Partial<CrashIsolationOptions> = {}): void {
     }),
     prefetchMultiplier: 4,
     stages: {
+      ownership: { beforeOutcome: () => undefined },
       gates: { pending: 0 },
       acceptance: { accept: (request) => active.add(request).has(request) },
       settlement: { settle: async (request) => void running.delete(request.name) },

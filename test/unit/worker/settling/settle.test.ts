@@ -96,6 +96,7 @@ async function settle(
         clock: new LamportClock(),
       }),
     ),
+    ownership: { check: () => true },
     hostname: 'node@h',
     hidesArguments: false,
     maxCrashes: 3,

@@ -34,6 +34,7 @@ function gateOn(
     succession,
     copies: { needsVerdict: () => false, expectedCarrier: () => '' },
     instance,
+    ownership: { isCertain: () => true },
     isRedisFull: () => false,
     callOf: () => 'call',
     nodename: 'node@h',
