@@ -254,6 +254,7 @@ export class JobManager {
     const { store, backend, finalizer } = await this.#open();
     const job = await this.#getInChange(id);
     if (FINAL_STATUSES.has(job.status) && !isCancelIncomplete(job, await store.readOne(id))) {
+      if (job.status === 'cancelled') await store.cancelIfExpired(id);
       // A revoke without `terminate` may be a pause, so it has left the children running.
       if (job.status === 'cancelled' && job.resumedAs === null) await store.revokeChildren(id);
       return job.status === 'failed' ? this.#cancelFailed(job) : job;

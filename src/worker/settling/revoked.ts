@@ -12,9 +12,18 @@ import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
 import { storeRecord } from './store.ts';
 
-/** Finishes a revoked, expired or duplicate task that has not started. */
-export async function discard(request: Request, reason: DiscardReason, ports: SettlementPorts): Promise<void> {
-  await revoke(request, reason, null, ports);
+/**
+ * Finishes a revoked, expired or duplicate task that has not started.
+ *
+ * @param storesState - false if the state under its id belongs to another call
+ */
+export async function discard(
+  request: Request,
+  reason: DiscardReason,
+  ports: SettlementPorts,
+  storesState = true,
+): Promise<void> {
+  await revoke(request, reason, null, ports, storesState);
   ports.observer?.revoked(request.headers.task);
 }
 
@@ -24,12 +33,13 @@ export async function revoke(
   reason: RevokeReason,
   signum: number | null,
   ports: SettlementPorts,
+  storesState = true,
 ): Promise<void> {
   const { headers, type, body } = request;
   const { logger, events, followUps, features } = ports;
   logger.info(sentences.taskRevoked(request.name, request.id), request.logFields);
   events.revoked(type, headers.id, reason, signum, headers.shadow ?? headers.task);
-  const ignoreResult = request.ignoresResult;
+  const policy = { ignoreResult: request.ignoresResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored };
   const exception = toWireException(new TaskRevokedError(reason));
   const { id, group: groupId, groupIndex, parentId } = headers;
   const record: ResultRecord = {
@@ -42,9 +52,7 @@ export async function revoke(
     children: [],
   };
   const store = async (): Promise<void> => {
-    if (shouldStore('REVOKED', { ignoreResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored })) {
-      await storeRecord(request, record, ports);
-    }
+    if (storesState && shouldStore('REVOKED', policy)) await storeRecord(request, record, ports);
     // Fail the chord or the rest of the chain, which would otherwise keep waiting for this task.
     const { chord, chain } = body.embed;
     await followUps.followCancelled({ id, groupId, groupIndex, chord, chain, headers: headers.custom }, exception);

@@ -20,6 +20,8 @@ export const NEW_JOB: KnownJob = { meta: null, legacyMeta: null, startedAt: null
 export interface JobSnapshot {
   readonly stored: StoredJob;
   readonly known: KnownJob;
+  /** All fields of the record, except for the value of its message. */
+  readonly fields: ReadonlyMap<string, string | undefined>;
 }
 
 export function parseSnapshot(keys: JobKeys, id: string, found: SnapshotReply): JobSnapshot {
@@ -32,6 +34,7 @@ export function parseSnapshot(keys: JobKeys, id: string, found: SnapshotReply): 
   const meta = newer === null && older === null ? null : mergeMeta(newer, older);
   return {
     stored: { id, meta, record, isFlagged: found.flag === '1', further: null, problems },
+    fields,
     known: {
       meta: found.meta,
       legacyMeta: found.legacyMeta,

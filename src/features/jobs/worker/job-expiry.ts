@@ -1,9 +1,29 @@
 /** Applies the rule of ../store/expiry.ts to a worker's requests. */
 import { LONG_EXPIRED } from '../../../broker/places/reschedule.ts';
+import { TaskRevokedError } from '../../../errors.ts';
+import { toWireException } from '../../../protocol/exceptions.ts';
+import { REVOKED } from '../../../protocol/states.ts';
 import type { Request } from '../../../worker/request/request.ts';
-import type { JobStore, StoredJob } from '../store/store.ts';
-import { canExpire } from '../store/expiry.ts';
+import type { MessageRecord } from '../store/record.ts';
+import { nowIso, type JobStore, type StoredJob } from '../store/store.ts';
+import { canExpire, endExpired } from '../store/expiry.ts';
 import { isLaterAttempt } from '../../../protocol/origin.ts';
+import type { JobClosingPorts } from './job-closing.ts';
+import { untilWritten } from './until-written.ts';
+
+/** Ends the job of an expired message. Returns false if the job belongs to another call, whose state must stay. */
+export async function expireJob(
+  id: string,
+  message: MessageRecord,
+  { store, backend, signal }: JobClosingPorts,
+): Promise<boolean> {
+  const result = toWireException(new TaskRevokedError('expired'));
+  await store.storeMessage(id, message);
+  await backend.store({ taskId: id, state: REVOKED, result, traceback: null, children: [] }, { onlyIfWaiting: true });
+  await untilWritten(() => endExpired(store, id, nowIso()), signal);
+  const { record } = await store.readOne(id);
+  return (record?.startedAt ?? record?.shelvedAt) == null;
+}
 
 /** Removes the expiry that the gates, the wait lists and a retry read, unless it stands for a revoke. */
 export function liftExpiry(request: Request): void {

@@ -15,6 +15,11 @@ export function jobStopMessage(reason: Exclude<Shelving, 'runs on'>, { name, id 
   }
 }
 
+export function takenIdMessage(reason: 'cancelled' | 'copy', { name, id }: Request): string {
+  const job = `a job that was ${reason === 'copy' ? 'resumed' : 'cancelled'}`;
+  return `Job ${name}[${id}] is discarded, because its id belongs to ${job}. Send it with a new id. For a recurring job, use the option "unique" instead of a fixed id`;
+}
+
 export function suspensionMessage({ name, id }: Request, { steps }: Waits): string {
   const more = steps.length > 1 ? ' and others' : '';
   return `Task ${name}[${id}] waits in step ${JSON.stringify(steps[0]?.name ?? '')}${more}`;

@@ -4,11 +4,12 @@
  * Older Python job managers pause a job by revoking it and setting `paused` in its metadata, in either order, and
  * resume it later. The job's message is therefore kept, and its chain or chord is failed only after a grace period.
  */
+import { LONG_EXPIRED } from '../../../broker/places/reschedule.ts';
 import { predecessors } from '../../continuation/worker/continuation.ts';
 import { writeCheckpoint } from '../store/checkpoint-format.ts';
 import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
+import { isCancelled } from '../store/meta.ts';
 import type { MessageRecord } from '../store/record.ts';
-import { readStatus } from '../store/status.ts';
 import type { JobStore } from '../store/store.ts';
 import type { DiscardReason } from '../../../worker/request/end.ts';
 import type { Request } from '../../../worker/request/request.ts';
@@ -23,8 +24,9 @@ export type RevokeDecision =
   /**
    * `copy`: the job was resumed under another ID. `cancelled`: it can never be resumed. `paused`: the revoke was part
    * of a pause. `revoked`: it is revoked for now, but a later `paused` flag can still turn it into a paused job.
+   * `expired`: only this message is discarded, and later calls may use its id.
    */
-  | { readonly kind: 'copy' | 'cancelled' | 'paused' | 'revoked' }
+  | { readonly kind: 'copy' | 'cancelled' | 'paused' | 'revoked' | 'expired' }
   | { readonly kind: 'undecided'; readonly untilMs: number };
 
 export async function decideRevoked(
@@ -36,14 +38,15 @@ export async function decideRevoked(
   const { id } = request;
   const { meta, record } = await store.readOne(id);
   if (record?.resumedAs != null) return { kind: 'copy' };
-  if (reason !== 'revoked' || readStatus(meta?.status) === 'cancelled') return { kind: 'cancelled' };
+  const hasPredecessors = (predecessors.get(request)?.length ?? 0) > 0;
+  if (reason === 'expired' && request.headers.expires !== LONG_EXPIRED && !hasPredecessors) return { kind: 'expired' };
+  if (reason !== 'revoked' || isCancelled(meta)) return { kind: 'cancelled' };
   if (meta?.paused === true) return { kind: 'paused' };
   // This revoke may be the first half of a pause: older Python job managers pause a job by revoking it and then setting
   // `paused`. They resume only a job that has a checkpoint (its saved progress), so write one if there is none.
   const checkpoint = writeCheckpoint(message.task, checkpointFromKwargs(message.kwargs) ?? null);
   const { checkpointSeconds } = store.keys.settings;
   await store.redis.command('SET', store.keys.checkpoint(id), checkpoint, 'EX', checkpointSeconds, 'NX');
-  const hasPredecessors = (predecessors.get(request)?.length ?? 0) > 0;
   // Ending the job as revoked also fails its chain or chord, and the earlier jobs that it resumes. That could not be
   // undone if the revoke turned out to be part of a pause, so such a job first waits GRACE_MS for the `paused` flag. A
   // job with none of these needs no wait.

@@ -3,7 +3,8 @@
 --
 -- KEYS   1 to 5 as in transition.lua, 6 checkpoint, 7 item results
 -- ARGV   1 to 11 as in transition.lua, 12 status, 13 time of the end, 14 TTL in seconds of the remaining progress,
---        15 the call whose progress a success deletes. There is no index entry for a job that was deleted.
+--        15 the call whose progress a success deletes, 16 optional: the carrier that the job must still have, or '' for a
+--        job that has neither started nor paused. There is no index entry for a job that was deleted.
 -- Reply  'done', or the snapshot
 --- @include "features/jobs/store/lua/transition.lua"
 --- @include "backend/redis/lua/progress-of-call.lua"
@@ -13,6 +14,10 @@
 
 if not is_known then return snapshot() end
 local checkpoint, results, status = KEYS[6], KEYS[7], ARGV[12]
+if ARGV[16] then
+  local carrier, started_at, held_at = unpack(redis.call('HMGET', RECORD, 'carrier', 'started_at', 'held_at'))
+  if (carrier or started_at or held_at or '') ~= ARGV[16] then return 'done' end
+end
 
 write_meta(SECONDS)
 if ARGV[5] == '' then
@@ -23,7 +28,7 @@ redis.call('DEL', FLAG)
 -- The job ends even if another program has overwritten its record.
 redis.pcall('HSET', RECORD, 'ended', '1', 'ended_as', status, 'ended_at', ARGV[13])
 if status ~= 'completed' then index_waits(INDEX, ARGV[5], redis.pcall('HGET', RECORD, 'waiting'), false) end
-redis.pcall('HDEL', RECORD, 'held_at', 'instance', 'worker', 'acks_late', 'succeeding', 'waiting')
+redis.pcall('HDEL', RECORD, 'held_at', 'instance', 'worker', 'acks_late', 'succeeding', 'waiting', 'run_at')
 redis.call('EXPIRE', RECORD, SECONDS)
 index_job(INDEX, 5)
 
