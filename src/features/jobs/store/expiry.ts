@@ -3,7 +3,7 @@
  * Differs from Celery, which checks the expiry at each delivery. Tasks that are not jobs keep that rule.
  *
  * Several calls may share an id, such as the ticks of a beat entry. So an expired message ends only a job that has never
- * started, and leaves its id free. The state that it stores says nothing about another call that is under way.
+ * started, and leaves its id free. The state that it stores says nothing about the job of another call.
  */
 import { storedException } from '../../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../../protocol/result-meta.ts';
@@ -22,9 +22,9 @@ export function isExpiry({ status, result }: TaskMeta): boolean {
   return status === REVOKED && storedException(result)?.exc_message[0] === 'expired';
 }
 
-/** Returns true if a call has started or paused, and has not ended. */
-export function isUnderWay(record: JobRecord | null): boolean {
-  return record !== null && !record.hasEnded && (record.startedAt ?? record.shelvedAt) !== null;
+/** Returns true if a call has started or paused. The record then shows how the job stands, whatever has expired. */
+export function isPastExpiry(record: JobRecord | null): boolean {
+  return (record?.startedAt ?? record?.shelvedAt) != null;
 }
 
 /** @param continues - the ids of the jobs that this one resumes */

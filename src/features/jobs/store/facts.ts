@@ -1,6 +1,6 @@
 /** Collects the facts from which status.ts derives a job's status. Used by both workers and the job manager. */
 import type { TaskMeta } from '../../../protocol/result-meta.ts';
-import { isExpiry, isUnderWay } from './expiry.ts';
+import { isExpiry, isPastExpiry } from './expiry.ts';
 import { readStatus, type JobFacts } from './status.ts';
 import type { StoredJob } from './store.ts';
 
@@ -14,7 +14,7 @@ export function factsOf(
   liveInstances: ReadonlySet<string> | null,
 ): JobFacts {
   const { meta, record } = stored;
-  const isOfOtherCall = !(task instanceof Error) && isExpiry(task) && isUnderWay(record);
+  const isOfOtherCall = !(task instanceof Error) && isExpiry(task) && isPastExpiry(record);
   const state = isOfOtherCall ? null : stateOf(task);
   const isRunnerDead = record?.instance != null && liveInstances !== null && !liveInstances.has(record.instance);
   // Decide whether the job still exists. `record` (celeriac's hash `celeriac:job:<id>`) counts only if it stores a

@@ -6,7 +6,7 @@ import { REVOKED } from '../../../protocol/states.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { MessageRecord } from '../store/record.ts';
 import { nowIso, type JobStore, type StoredJob } from '../store/store.ts';
-import { canExpire, endExpired } from '../store/expiry.ts';
+import { canExpire, endExpired, isPastExpiry } from '../store/expiry.ts';
 import { isLaterAttempt } from '../../../protocol/origin.ts';
 import type { JobClosingPorts } from './job-closing.ts';
 import { untilWritten } from './until-written.ts';
@@ -21,8 +21,7 @@ export async function expireJob(
   await store.storeMessage(id, message);
   await backend.store({ taskId: id, state: REVOKED, result, traceback: null, children: [] }, { onlyIfWaiting: true });
   await untilWritten(() => endExpired(store, id, nowIso()), signal);
-  const { record } = await store.readOne(id);
-  return (record?.startedAt ?? record?.shelvedAt) == null;
+  return !isPastExpiry((await store.readOne(id)).record);
 }
 
 /** Removes the expiry that the gates, the wait lists and a retry read, unless it stands for a revoke. */

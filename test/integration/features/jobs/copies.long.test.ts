@@ -190,6 +190,16 @@ describe('a copy is dropped', () => {
     expect(did).toEqual(['pay 0', 'mail ann']);
   });
 
+  test('if only its sender has named the parent in the body of its chord', async () => {
+    await start(approved);
+    const sendPart = (options: object) =>
+      send({ groupId: 'group', groupIndex: 0, chord: app.signature('ping').set({ taskId: 'body', ...options }) });
+    await sendPart({});
+    await waits();
+    await sendPart({ parentId: 'first' });
+    await dropped();
+  });
+
   test('in a chain whose previous task has replaced itself', async () => {
     define(approved);
     app.task('first', { bind: true }, async (task) => {
@@ -271,7 +281,11 @@ describe('a copy is parked', () => {
     await parked();
     await worker.stop('cold');
     await endLeases(app.broker);
-    if (isFailed) await hasStatus('failed');
+    // Listing jobs stores the failure, which a read only derives.
+    const isStored = () =>
+      manager.listJobs({ status: 'running' }).then(async () => (await record('HGET', 'ended_as')) === 'failed');
+    if (isFailed) await until('the failure', isStored);
+    expect(await app.asyncResult(ID).state()).toBe(isFailed ? 'FAILURE' : 'STARTED');
     await startWorker();
     await until('the second run', () => did.length === 2);
     isOpen = true;

@@ -1,6 +1,6 @@
 /**
  * A generated job has the same outcome and the same effects whether its waits end at once or each one suspends it, also
- * if it replaces itself, or its first message arrives again.
+ * if it replaces itself, or its first message arrives again. A call that follows its outcome always runs.
  * CELERIAC_TEST_SEED selects other jobs.
  */
 import { expect, test } from '@jest/globals';
@@ -44,6 +44,9 @@ const UNCAUGHT: Grammar = {
   blocks: ['sequence', 'sequence', 'nested', 'all', 'list', 'cursor'],
   attempts: 1,
 };
+
+/** Has no values, which a later call under the same id would receive from an earlier one. */
+const WITHOUT_VALUES: Grammar = { ...ALL, leaves: ['step', 'step', 'call', 'sleep', 'retried'] };
 
 /** Branches that run side by side fail only under `allSettled`, because the others would race with the failure. */
 function randomPart(random: Random, depth: number, mayFail: boolean, grammar = ALL): Part {
@@ -159,6 +162,31 @@ test.each([
     }
     expect(worker.output().match(/waits\.program\S+ waits in step/gu)?.length).toBeGreaterThan(count);
     expect(worker.output()).not.toMatch(/waits\.program\S+ retry/u);
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  `a job that is sent again as soon as its outcome is visible runs again, beside a busy worker (seed ${seed})`,
+  async () => {
+    const random = seededRandom(seed + 500);
+    const programs = Array.from({ length: 12 }, (_, n) => randomProgram(random, n, 1, true, WITHOUT_VALUES));
+    const { app, jobs, port, start, worker } = await open(programs, ['-c', '20']);
+    const other = await start({ args: ['-c', '20', '-n', 'busy@%h', '-Q', 'celery,busy'] });
+    await app.sendTask('waits.compute', { queue: 'busy' });
+    const CALLS = 4;
+    const sendAgain = async ({ id, name, program }: (typeof jobs)[number]): Promise<unknown> => {
+      for (let calls = 1; ; calls += 1) {
+        const result = app.asyncResult(id);
+        await result.get({ timeout: 120, propagate: false });
+        if (calls === CALLS) return result.state();
+        await result.forget();
+        await app.sendTask('waits.program', { args: [name, program, false], taskId: id });
+      }
+    };
+    // Each result was forgotten, so only a further run can have stored the next one.
+    expect(new Set(await Promise.all(jobs.map(sendAgain)))).toContain('SUCCESS');
+    expect(worker.output() + other.output()).not.toContain('was sent twice');
   },
   TIMEOUT_MS,
 );

@@ -4,12 +4,13 @@ import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, JobManager } from '../../../../src/index.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
-import { python, startWorker, type RunningWorker } from '../../../support/processes.ts';
+import { findPython, launch, python, startWorker, type RunningWorker } from '../../../support/processes.ts';
 import { releasedCheckout, whyNotReleased } from '../../../support/released.ts';
 import { until } from '../../../support/until.ts';
 
 const server = useRedis();
 const module = join(import.meta.dirname, '../../../fixtures/apps/cycles.mjs');
+const pythonFolder = join(import.meta.dirname, '../../../support/python');
 const RELEASE = 'd65e2d8';
 const ID = 'job';
 let broker: string;
@@ -81,3 +82,44 @@ print('null')`,
     expect([await app.asyncResult(ID).get({ timeout: 60 }), await did()]).toEqual([2, ['bill 0', 'bill 1', 'bill 2']]);
   },
 );
+
+/** A Python worker that completes the retry of a job. */
+const PYTHON_TASKS = `
+from interop_app import app
+@app.task(name='cycles.hand_over')
+def hand_over():
+    return 'from Python'
+app.worker_main(['worker', '-P', 'solo', '-Q', 'python', '-l', 'info', '--without-mingle', '--without-gossip'])`;
+
+test('a call after a Python worker has completed the job runs at once, and repeats its steps', async () => {
+  await startWorker({ broker }, { app: module });
+  const env = { ...process.env, INTEROP_BROKER: broker, INTEROP_BACKEND: broker, PYTHONPATH: pythonFolder };
+  await launch(findPython() as string, ['-c', PYTHON_TASKS], env, / ready\./u);
+  for (const count of [1, 2, 3]) {
+    await app.asyncResult(ID).forget();
+    expect(await (await app.sendTask('cycles.hand_over', { taskId: ID })).get({ timeout: 60 })).toBe('from Python');
+    expect(await did()).toHaveLength(count);
+    // The manager closes the record before the last call.
+    if (count === 2) await manager.listJobs({ status: 'running' });
+  }
+});
+
+test('a job is not repeated if the Python task that it replaces runs twice', async () => {
+  const worker = await startWorker({ broker }, { app: module });
+  const program = `
+@app.task(bind=True)
+def first(self):
+    return self.replace(app.signature('cycles.bill', (2,)))
+first.push_request(id='${ID}', root_id='${ID}', is_eager=False, called_directly=False)
+app.set_current()
+celery._state._task_stack.push(first)
+try: first.run()
+except celery.exceptions.Ignore: print('null')`;
+  await python({ broker }, `import celery${program}`);
+  await waitsIn(2);
+  await python({ broker }, `import celery${program}`);
+  await drop(worker);
+  await endMonth(2);
+  await drained();
+  expect(await did()).toEqual(['bill 2']);
+});
