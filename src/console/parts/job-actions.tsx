@@ -1,9 +1,11 @@
-/** Buttons that pause, resume, restart or cancel jobs. */
+/** Buttons that pause, resume, restart or cancel jobs, or send a value to one. */
+import { useContext } from 'preact/hooks';
 import { path, post } from '../api.ts';
 import type { ActionResult, Job } from '../documents.ts';
 import { link, route } from '../route.ts';
-import { Action, forEach } from './action.tsx';
+import { Action, Caller, forEach } from './action.tsx';
 import { Menu } from './menu.tsx';
+import { awaitedValues, SendValue } from './send-value.tsx';
 
 interface Props {
   readonly jobs: readonly Job[];
@@ -48,18 +50,22 @@ export function Restart({ jobs, on, hasSavedNothing = false }: Props & { readonl
 
 /** Offers each action that applies to all of the jobs. */
 export function JobActions({ jobs, on, hasSavedNothing = false }: Props & { readonly hasSavedNothing?: boolean }) {
+  const { role } = useContext(Caller);
+  const recipient = role === 'admin' && jobs.length === 1 && jobs.find((job) => awaitedValues(job).length > 0);
+  const pause = jobs.every(isActive) && (
+    <Action
+      on={on}
+      isForUsers
+      label="Pause"
+      run={runner(jobs, 'pause', 'told to pause', 'The job stops at its next pause point.')}
+    />
+  );
   return (
     <>
-      {jobs.every(isActive) && (
-        <Action
-          on={on}
-          isForUsers
-          label="Pause"
-          run={runner(jobs, 'pause', 'told to pause', 'The job stops at its next pause point.')}
-        />
-      )}
+      {recipient ? <SendValue job={recipient} /> : pause}
       {jobs.every(canResume) && !hasSavedNothing && <Resume jobs={jobs} on={on} />}
       <Menu on={on}>
+        {recipient && pause}
         {jobs.every((job) => !isActive(job) && job.status !== 'resumed') && (
           <Restart jobs={jobs} on={on} hasSavedNothing={hasSavedNothing} />
         )}

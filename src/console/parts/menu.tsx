@@ -4,10 +4,9 @@
  */
 import type { ComponentChildren } from 'preact';
 import { useContext, useEffect, useId, useRef } from 'preact/hooks';
+import { showBeside } from '../popover.ts';
 import { openMenu } from '../steady.ts';
 import { Caller, IsInMenu, OnSuccess } from './action.tsx';
-
-const GAP = 4;
 
 /** @param props.on - names the target of the actions for screen readers */
 export function Menu({ on, children }: { on: string; children: ComponentChildren }) {
@@ -30,7 +29,7 @@ function Popover({ on, children }: { on: string; children: ComponentChildren }) 
 
   const focus = (index: number): void => {
     if (!isOpen() && list.current !== null && button.current !== null) {
-      showBeside(list.current, button.current);
+      showBeside(list.current, button.current, 'right');
       openMenu.set(id);
     }
     const all = items();
@@ -74,13 +73,4 @@ function Popover({ on, children }: { on: string; children: ComponentChildren }) 
       </div>
     </span>
   );
-}
-
-/** Opens the list below the button, or above it if the window ends there. */
-function showBeside(list: HTMLElement, button: HTMLElement): void {
-  list.showPopover();
-  const { top, right, bottom } = button.getBoundingClientRect();
-  const fitsBelow = bottom + GAP + list.offsetHeight <= innerHeight;
-  list.style.top = `${scrollY + (fitsBelow ? bottom + GAP : top - GAP - list.offsetHeight)}px`;
-  list.style.left = `${scrollX + Math.max(GAP, right - list.offsetWidth)}px`;
 }

@@ -8,12 +8,16 @@ import { labelOfJob } from './job-parts.tsx';
 
 const OTHER = 'other JSON';
 
-/** Renders nothing unless a step waits for a value. */
-export function SendValue({ job }: { job: Job }) {
-  const waits = [...job.steps.filter(({ state }) => state === 'running'), ...(job.waiting?.steps ?? [])];
-  const names = [...new Set(waits.flatMap(({ kind, name }) => (kind === 'value' ? name : [])))];
-  if (names.length === 0 || !['pending', 'running', 'paused'].includes(job.status)) return null;
+/** Returns the names of the job's steps that wait for a value. */
+export function awaitedValues({ status, steps, waiting }: Job): string[] {
+  if (!['pending', 'running', 'paused'].includes(status)) return [];
+  const waits = [...steps.filter(({ state }) => state === 'running'), ...(waiting?.steps ?? [])];
+  return [...new Set(waits.flatMap(({ kind, name }) => (kind === 'value' ? name : [])))];
+}
 
+/** @param props.job - a job with at least one step that waits for a value */
+export function SendValue({ job }: { job: Job }) {
+  const names = awaitedValues(job);
   // A form would change the line breaks in a name, so it has the name's index.
   const send = async ({ step = '0', choice, json }: Values): Promise<ActionResult> => {
     const name = names[Number(step)] as string;

@@ -7,7 +7,6 @@ import { canResume, JobActions } from '../parts/job-actions.tsx';
 import { JobState, labelOfJob, Progress, waitText } from '../parts/job-parts.tsx';
 import { JobSteps } from '../parts/job-steps.tsx';
 import { Scope } from '../parts/scope.tsx';
-import { SendValue } from '../parts/send-value.tsx';
 import { isEmpty } from '../parts/task-link.tsx';
 import { link, type Route } from '../route.ts';
 import { hasError } from '../step-rows.ts';
@@ -45,12 +44,7 @@ export function JobView({ id }: Route) {
           <JobState job={job} /> {durationOf(job)} <Scope of={job.scope} />
         </>
       }
-      actions={
-        <>
-          <SendValue job={job} />
-          <JobActions jobs={[job]} on={labelOfJob(job)} hasSavedNothing={hasSavedNothing} />
-        </>
-      }
+      actions={<JobActions jobs={[job]} on={labelOfJob(job)} hasSavedNothing={hasSavedNothing} />}
     >
       {job.error && (
         <p class="explanation">

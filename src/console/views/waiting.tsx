@@ -13,7 +13,7 @@ const PROBLEMS: Readonly<Record<string, string>> = {
 
 export function Waiting({ params }: Route) {
   return (
-    <Page title="Waiting tasks">
+    <Page title="Waiting tasks" actions={<a href={link('jobs', { waits_for: 'value' })}>Jobs that wait for a value</a>}>
       <FilteredWaitingTasks params={params} />
     </Page>
   );

@@ -364,6 +364,78 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     expect(page.url()).toContain((await jobs.getJob(resumed)).restartedAs);
   });
 
+  describe('with approvals whose arguments begin alike', () => {
+    const TENANT = '7c9e6679-7425-40de-944b-e07fc1f90ae7';
+    const NOTE = `${HOSTILE} ${'long '.repeat(30)}end`;
+    const argumentsIn = (id: string) => operator.row('Jobs', id).locator('code');
+    const tooltips = (): Promise<string[]> => page.getByRole('tooltip').allInnerTexts();
+    const untilTooltip = (order: number): Promise<void> =>
+      until(`the tooltip of order ${order}`, async () => (await tooltips()).join().includes(`order ${order}`));
+
+    beforeAll(async () => {
+      for (const order of [1, 2, 3]) {
+        const args = [TENANT, `order ${order}`, { password: 'hunter2', note: NOTE }];
+        await jobs.createJob('refunds.approve', { jobId: `refund-${order}`, args, userId: 'bob' });
+      }
+      await until('the waits', async () => (await jobs.listJobs({ waitsFor: 'value' })).jobs.length === 3);
+    });
+
+    test('the page of waiting tasks links to them', async () => {
+      await operator.open('waiting');
+      await operator.follow('Jobs that wait for a value');
+      expect(page.url()).toBe(`${home()}/#/jobs?waits_for=value`);
+      await argumentsIn('refund-1').waitFor();
+      expect(await operator.table('Jobs').locator('tbody tr').count()).toBe(3);
+      await operator.inspect();
+    });
+
+    test('hovering shows the whole text, masked and escaped, and moves no row', async () => {
+      await operator.open('jobs?waits_for=value');
+      const before = await argumentsIn('refund-1').boundingBox();
+      // Each tooltip covers the next row.
+      for (const order of [3, 2]) {
+        await argumentsIn(`refund-${order}`).hover();
+        await untilTooltip(order);
+        expect(await tooltips()).toEqual([expect.stringContaining(`{'password': '********', 'note': '${NOTE}'}`)]);
+      }
+      expect(await page.locator('main img').count()).toBe(0);
+      expect(await argumentsIn('refund-1').boundingBox()).toEqual(before);
+      await operator.moveAway();
+      await page.getByRole('tooltip').waitFor({ state: 'detached' });
+    });
+
+    test.each(['Escape', 'Tab'])('the keyboard focus shows the whole text, until %s is pressed', async (key) => {
+      await operator.open('jobs?waits_for=value');
+      await argumentsIn('refund-2').waitFor();
+      await operator.row('Jobs', 'refund-2').getByRole('link').focus();
+      await page.keyboard.press('Tab');
+      await untilTooltip(2);
+      expect(await operator.accessibilityFindings()).toEqual([]);
+      await page.keyboard.press(key);
+      await page.getByRole('tooltip').waitFor({ state: 'detached' });
+    });
+
+    test.each(['jobs?waits_for=value', 'jobs/refund-1'])(
+      'in %s, the main button of an admin sends a value, and Pause is in the menu',
+      async (fragment) => {
+        await operator.open(fragment);
+        await operator.button('Send a value: refunds.approve refund-1').waitFor();
+        expect(await operator.action('Pause: refunds.approve refund-1').getAttribute('role')).toBe('menuitem');
+      },
+    );
+
+    test('an admin answers one and pauses another from the list', async () => {
+      await operator.open('jobs?waits_for=value');
+      await operator.act('Send a value: refunds.approve refund-2', 'has received the value', (dialog) =>
+        dialog.getByLabel('false', { exact: true }).check(),
+      );
+      expect(await result('refund-2')).toBe(false);
+      await operator.act('Pause: refunds.approve refund-3', 'next pause point');
+      await until('the pause', async () => (await jobs.getJob('refund-3')).status === 'paused');
+      expect((await jobs.getJob('refund-1')).waiting).not.toBeNull();
+    });
+  });
+
   test.each([
     ['Pause: legacy', () => 'queues', /cluster\/workers/u],
     ['Send a task', () => 'queues/legacy', /task-routes$/u],
@@ -699,9 +771,15 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.sees('Dead letters');
     await page.getByRole('cell', { name: 'celery', exact: true }).waitFor();
     expect(await page.locator('main :is(button, [type=checkbox]):not(th button)').count()).toBe(0);
+    await operator.open('jobs');
+    await operator.row('Jobs', 'refund-1').locator('code').hover();
+    await operator.sees("'password': '********'", page.getByRole('tooltip'));
+    expect(await operator.action(/Send a value|Pause/u).count()).toBe(0);
+    await operator.open('queues');
     await operator.button('Log out').click();
     await logIn(API_KEYS.bob.key);
-    await page.getByRole('cell', { name: 'bob' }).waitFor();
+    await operator.button('Pause: refunds.approve refund-1').waitFor();
+    expect(await operator.action('Send a value').count()).toBe(0);
     expect(await page.getByRole('navigation').innerText()).toBe('Jobs');
     expect(await page.getByText('alice').count()).toBe(0);
   });
