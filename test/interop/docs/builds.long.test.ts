@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { appModule as adoptedModule } from '../../../src/cli/adopt/typescript.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { COMMAND, Project } from '../../support/adopting.ts';
-import { autoClose, useRedis } from '../../support/fixture.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { launch, type RunningWorker } from '../../support/processes.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
@@ -89,12 +89,14 @@ test('the build of an adopted project runs its moved tasks with its settings, wi
   symlinkSync(project.path('node_modules/.bin'), adopted.path('node_modules/.bin'));
   adopted.write('package.json', '{ "type": "module" }');
   adopted.write('tasks.ts', adoptedModule('shop'));
-  adopted.write('settings.json', JSON.stringify({ broker_url: url, result_backend: url }));
+  adopted.write('settings.json', JSON.stringify({ broker_url: url, result_backend: url, task_default_queue: 'node' }));
   adopted.write('moved/resize.ts', "import { app } from '../tasks.js';\napp.task('resize', (name: string) => name);");
   await adopted.celeriac(['init']);
   expect(await adopted.run('sh', ['-ec', lines.slice(0, -1).join('\n')])).toMatchObject({ code: 0, stdout: '' });
   for (const name of ['tasks.ts', 'settings.json', 'moved']) rmSync(adopted.path(name), { recursive: true });
-  await launch('sh', ['-c', `cd "$0" && exec ${lines.at(-1)}`, adopted.folder], adopted.env, / ready\./u);
+  const npm = await launch('sh', ['-c', `cd "$0" && exec ${lines.at(-1)}`, adopted.folder], adopted.env, / ready\./u);
+  // Killing npm would leave the worker running.
+  onCleanup(() => npm.stop());
   const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url, taskDefaultQueue: 'node' }));
   expect(await call(client, 'resize', 'a.png')).toBe('a.png');
 }, 120_000);
