@@ -45,21 +45,13 @@ export function startRecord(journal: Journal, { name, work, parent }: StepPlace,
     duration: null,
     error: null,
     after,
-    startedAt: (continues ? earlier?.startedAt : undefined) ?? timeText(wait?.sinceMs ?? Date.now()),
+    startedAt: (continues ? earlier?.startedAt : undefined) ?? new Date(wait?.sinceMs ?? Date.now()).toISOString(),
     ...(continues && earlier?.taskId !== undefined && { taskId: earlier.taskId }),
     ...(wait !== undefined && { kind: wait.kind }),
     ...(wait?.untilMs != null && { until: new Date(wait.untilMs).toISOString() }),
     ...(around !== undefined && { parent: around.activity.name }),
   } as const;
   return { step, wait, isOpen: open !== undefined, continues };
-}
-
-let latest = { epochMs: NaN, text: '' };
-
-/** Formatting is slow, and the steps of a busy worker start in the same millisecond. */
-function timeText(epochMs: number): string {
-  if (epochMs !== latest.epochMs) latest = { epochMs, text: new Date(epochMs).toISOString() };
-  return latest.text;
 }
 
 /** Returns the state and the error of a step that has thrown. */
