@@ -1,9 +1,11 @@
 /** A worker after `setupSecurity`. test/interop/protocol/signed.long.test.ts checks the format against Python. */
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Celeriac } from '../../../src/index.ts';
+import { onCleanup } from '../../support/cleanup.ts';
 import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
@@ -51,4 +53,21 @@ test('a worker runs a signed message, but no forged, untrusted or unsigned one',
       expect.stringContaining('application/json'),
     ]),
   );
+});
+
+test("a worker stops running a signer's messages when its certificate expires", async () => {
+  const app = await signingApp(server.freshDb(), 'expiring');
+  const paid: string[] = [];
+  app.task('pay', (payee: string) => void paid.push(payee));
+  await testWorker(app).start();
+  await app.sendTask('pay', { args: ['in time'] });
+  await until('the first payment', () => paid.length === 1);
+
+  // Moving the clock instead would also end the worker's lease.
+  const expiry = jest.spyOn(X509Certificate.prototype, 'validTo', 'get').mockReturnValue('Jan  1 00:00:00 2020 GMT');
+  onCleanup(() => expiry.mockRestore());
+  await app.sendTask('pay', { args: ['too late'] });
+  await until('two outcomes', async () => paid.length + (await app.deadLetters.list()).length === 2);
+  expect(paid).toEqual(['in time']);
+  expect(await app.deadLetters.list()).toMatchObject([{ reason: expect.stringContaining('certificate has expired') }]);
 });
