@@ -1,16 +1,10 @@
-/**
- * Leaves the requests of HTTP clients out of a result, because they have credentials and a body. A request is recognized by
- * its functions, which plain data never has. The responses of got and needle are streams, which cannot be stored, and those of
- * fetch and ky have no properties.
- */
+/** Leaves the requests of HTTP clients out of a value that a job stores, at any depth. */
 import { types } from 'node:util';
 import { encodeTyped } from '../../../../protocol/serializers/json-types.ts';
-import { isObjectNotArray } from '../../../../util/values/objects.ts';
+import { withoutRequest } from '../../../../util/values/http-request.ts';
 
 /** Occurs in the JSON of a request that has `toJSON`. One without it has functions, and so no JSON. */
 export const SIGN_OF_REQUEST = /"method": "[A-Z]+", "(?:url|headers)": /u;
-
-const REQUEST_KEYS = new Set<unknown>(['config', 'req', 'request']);
 
 /** Returns a copy without requests, or the value itself if it has none. Never throws: the encoder decides what is refused. */
 export function withoutRequests(value: unknown, seen = new Map<object, unknown>()): unknown {
@@ -27,33 +21,22 @@ export function withoutRequests(value: unknown, seen = new Map<object, unknown>(
 
 function copyOf(value: object, seen: Map<object, unknown>): unknown {
   if (ArrayBuffer.isView(value) || encodeTyped(value) !== null) return value;
-  const { toJSON, pipe } = value as Record<string, unknown>;
-  if (typeof toJSON !== 'function') return withoutMembers(value, isAxiosResponse(value), seen);
+  const { toJSON } = value as Record<string, unknown>;
+  // An error's properties are never encoded, and a copy would lose its message.
+  if (typeof toJSON !== 'function')
+    return types.isNativeError(value) ? value : withoutMembers(withoutRequest(value, value) as object, seen);
   const json: unknown = toJSON.call(value);
-  // The requests and responses of superagent are streams.
-  const isStream = typeof pipe === 'function' && isObjectNotArray(json);
-  if (isStream && 'method' in json && 'headers' in json) return undefined;
-  const copy = isStream ? withoutMembers(json, true, seen) : withoutRequests(json, seen);
+  const copy = withoutRequests(withoutRequest(value, json), seen);
   return Object.is(copy, json) ? value : copy;
 }
 
-function withoutMembers(value: object, isResponse: boolean, seen: Map<object, unknown>): object {
+function withoutMembers(value: object, seen: Map<object, unknown>): object {
   const entries: [unknown, unknown][] =
     Array.isArray(value) || types.isMap(value) ? [...value.entries()] : Object.entries(value);
-  const kept = entries.map(
-    ([key, item]) => [key, isResponse && REQUEST_KEYS.has(key) ? undefined : withoutRequests(item, seen)] as const,
-  );
+  const kept = entries.map(([key, item]) => [key, withoutRequests(item, seen)] as const);
   if (kept.every(([, item], index) => Object.is(item, entries[index]?.[1]))) return value;
   if (Array.isArray(value)) return kept.map(([, item]) => item);
   if (types.isMap(value)) return new Map(kept);
   // The methods still show whether it is a stream or a query.
   return Object.setPrototypeOf(Object.fromEntries(kept), Object.getPrototypeOf(value) as object | null) as object;
-}
-
-/** Returns true for a response of axios or Google's gaxios, with any adapter, and for the JSON of their errors. */
-function isAxiosResponse(value: object): boolean {
-  const { config } = value as Record<string, unknown>;
-  if (!isObjectNotArray(config) || !('headers' in config) || !('status' in value || 'data' in value)) return false;
-  const { validateStatus, transformRequest, transformResponse } = config;
-  return [validateStatus, transformRequest, transformResponse].flat().some((each) => typeof each === 'function');
 }

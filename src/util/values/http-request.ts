@@ -1,0 +1,39 @@
+/**
+ * Recognizes the requests of HTTP clients, which have credentials and a body, and so belong in no step's result and no log.
+ * A request is recognized by its functions, which plain data never has. The responses of got and needle are circular
+ * streams, which cannot be encoded, and those of fetch and ky have no properties.
+ */
+import { isObjectNotArray } from './objects.ts';
+
+const REQUEST_KEYS = new Set(['config', 'req', 'request']);
+
+/**
+ * Returns undefined for a request, a copy without the request for a response, and otherwise `json`. It does not search
+ * nested values, and never throws.
+ *
+ * @param json - the result of the value's `toJSON`, or the value itself if it has none
+ */
+export function withoutRequest(value: object, json: unknown): unknown {
+  try {
+    if (!isObjectNotArray(json)) return json;
+    // The requests and responses of superagent are streams.
+    const isStream = json !== value && typeof Reflect.get(value, 'pipe') === 'function';
+    if (isStream && 'method' in json && 'headers' in json) return undefined;
+    if (!isStream && !isAxiosResponse(json)) return json;
+    const entries = Object.entries(json);
+    const kept = entries.filter(([key]) => !REQUEST_KEYS.has(key));
+    if (kept.length === entries.length) return json;
+    // The methods still show whether it is a stream or a query.
+    return Object.setPrototypeOf(Object.fromEntries(kept), Object.getPrototypeOf(json) as object | null);
+  } catch {
+    return json; // a getter threw
+  }
+}
+
+/** Returns true for a response of axios or Google's gaxios, with any adapter, and for the JSON of their errors. */
+function isAxiosResponse(value: object): boolean {
+  const { config } = value as Record<string, unknown>;
+  if (!isObjectNotArray(config) || !('headers' in config) || !('status' in value || 'data' in value)) return false;
+  const { validateStatus, transformRequest, transformResponse } = config;
+  return [validateStatus, transformRequest, transformResponse].flat().some((each) => typeof each === 'function');
+}
