@@ -3,6 +3,7 @@
  * detected by its methods, so this file never imports winston.
  */
 import type { Logger } from '../log.ts';
+import { innerErrors } from '../util/values/inner-errors.ts';
 import { createLogMethods } from './adapter.ts';
 import type { LogMethod } from './levels.ts';
 
@@ -43,7 +44,12 @@ export function fromWinston(winston: WinstonLogger): Logger {
     ...createLogMethods((method, message, fields, error) => {
       // Pass an Error as its stack text in the field `stack`. winston's formats print that, but would print the Error
       // object itself as `{}`.
-      const thrown = error instanceof Error ? { stack: error.stack } : error === undefined ? {} : { error };
+      const thrown =
+        error instanceof Error
+          ? { stack: error.stack && error.stack + innerErrors(error) }
+          : error === undefined
+            ? {}
+            : { error };
       // Pass everything in one object. With `log(level, message, fields)`, winston would append a field named `message`
       // to the text of the log message.
       winston.log({ ...fields, ...thrown, level: levelOf(method), message });

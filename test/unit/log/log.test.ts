@@ -71,6 +71,14 @@ describe('log format', () => {
     expect(text()).toMatch(/it failed\nError: outer\n\s+at .*\nCaused by: TypeError: inner\n/s);
   });
 
+  test('an AggregateError is followed by its inner errors, also if it is a cause', () => {
+    const { logger, text } = logTo();
+    const error = new AggregateError([new Error('refused ::1:80')]);
+    logger.error('it failed', { error });
+    logger.error('it failed', { error: new TypeError('fetch failed', { cause: error }) });
+    expect(text().match(/\nIncludes: Error: refused ::1:80\n/gu)).toHaveLength(2);
+  });
+
   test('task names, ids and messages cannot inject log lines or terminal escape codes', () => {
     const forged = '\n[2026-12-17 00:00:00,000: INFO/MainProcess] audit: root cancel job x: done\x1b[2J\x9b2J\u2028';
     const { logger, text } = logTo();

@@ -52,6 +52,12 @@ test('winston receives fields, errors and child logger fields', () => {
   ]);
 });
 
+test('winston receives the inner errors of an AggregateError in its stack', () => {
+  const { logger, lines } = keeping();
+  fromWinston(logger).error('it failed', { error: new AggregateError([new Error('refused ::1:80')]) });
+  expect(lines).toMatchObject([{ stack: expect.stringContaining('\nIncludes: Error: refused ::1:80') }]);
+});
+
 test('a worker uses the winston logger that a setupLogging receiver returns', async () => {
   const { logger, lines } = keeping();
   const off = signals.setupLogging.connect(() => logger);

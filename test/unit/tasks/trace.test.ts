@@ -140,6 +140,15 @@ describe('a handler that throws', () => {
     expect((await run(throws(own))) as { traceback: string }).toMatchObject({ kind: 'failure' });
   });
 
+  test('the traceback of an AggregateError names its inner errors, also if it is a cause', async () => {
+    const refused = new AggregateError([new Error('refused ::1:80'), new Error('refused 127.0.0.1:80')]);
+    const traceback = expect.stringMatching(
+      /\nIncludes: Error: refused ::1:80\nIncludes: Error: refused 127.0.0.1:80$/u,
+    );
+    expect(await run(throws(refused))).toMatchObject({ traceback });
+    expect(await run(throws(new TypeError('fetch failed', { cause: refused })))).toMatchObject({ traceback });
+  });
+
   test.each<[kinds: unknown[], isExpected: boolean]>([
     [[RangeError, TypeError], true],
     [[Error], true],
