@@ -5,6 +5,7 @@ import { appModule } from '../../../src/cli/adopt/typescript.ts';
 import { Project } from '../../support/adopting.ts';
 
 const FOR_ANY_APP = ['.dockerignore', '.gitignore', 'Dockerfile', 'compose.yaml'];
+const TO_DO_LIST = 'export const listTodos = () => [];\n';
 
 const filesOf = ({ folder }: Project): string[] => readdirSync(folder).filter((name) => name !== 'package.json');
 
@@ -20,6 +21,29 @@ test.each([
   const { code, stdout } = await project.celeriac(['init'], { npm_config_user_agent: '' });
   expect([code, stdout.split('Next:\n')[1]]).toEqual([0, '  npm run dev\n']);
   expect(filesOf(project).sort()).toEqual([...before, ...FOR_ANY_APP, ...further].sort());
+});
+
+test.each([
+  ['src/tasks.mjs', ['--js'], './tasks.mjs'],
+  ['src/tasks.ts', [], './tasks.ts'],
+  ['tasks.js', ['--js'], './tasks.mjs'],
+])('init writes its example beside a to-do list in %s, and commands load the example', async (file, flags, example) => {
+  const project = new Project();
+  project.write(file, TO_DO_LIST);
+  expect((await project.celeriac(['init', ...flags])).stdout).toContain(`written ${example.slice(2)}`);
+  expect(project.read(file)).toBe(TO_DO_LIST);
+  expect((await project.celeriac(['python-stub'])).stdout).toContain('tasks.greet');
+});
+
+test.each([
+  ['tasks.ts', []],
+  ['tasks.mjs', ['--js']],
+  ['tasks.mts', ['--js']],
+])('init says what to do if a to-do list in %s would hide its example', async (file, flags) => {
+  const project = new Project();
+  project.write(file, TO_DO_LIST);
+  expect((await project.celeriac(['init', ...flags])).stdout).toContain('It seems to have no celeriac app. Rename it');
+  expect(filesOf(project)).not.toContain('settings.yaml');
 });
 
 test('a second init writes the missing files of its own example', async () => {
