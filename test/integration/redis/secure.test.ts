@@ -272,8 +272,8 @@ describe('TLS', () => {
     await expect(reach('other.test')).rejects.toMatchObject({ code: 'ERR_TLS_CERT_ALTNAME_INVALID' });
   });
 
-  test('a certificate from an unknown CA is rejected with an error that names ssl_ca_certs', async () => {
-    await expect(open(url(own())).connect()).rejects.toThrow(/add the authority to ssl_ca_certs/);
+  test('a certificate from an unknown CA is rejected with an error that names ssl_ca_certs and ssl_cert_reqs', async () => {
+    await expect(open(url(own())).connect()).rejects.toThrow(/add the authority to ssl_ca_certs; ssl_cert_reqs=none/);
   });
 
   test('the error for a missing client certificate names ssl_certfile', async () => {

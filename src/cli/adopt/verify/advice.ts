@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { resolveConfig, type Config } from '../../../config/config.ts';
 import { camelCase, SETTING_NAMES, type SettingName } from '../../../config/table.ts';
 import { maskSecrets } from '../../../util/values/masked-url.ts';
+import { spellOutNone } from '../explicit-tls.ts';
 import type { Finding } from '../python-app.ts';
 import { oneLine } from '../report.ts';
 import { convertSettings } from '../settings.ts';
@@ -36,7 +37,9 @@ export class Advice {
   constructor(ours: Config, python: PythonSettings) {
     const findings = [...python.findings];
     this.#ours = ours;
-    this.#theirs = resolveConfig({ explicit: convertSettings(effectiveSettings(python, findings), findings) });
+    this.#theirs = resolveConfig({
+      explicit: spellOutNone(convertSettings(effectiveSettings(python, findings), findings)),
+    });
     this.#findings = findings;
   }
 

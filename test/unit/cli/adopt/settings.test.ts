@@ -2,9 +2,11 @@
 import { expect, test } from '@jest/globals';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { withExplicitTls } from '../../../../src/cli/adopt/explicit-tls.ts';
 import { AdoptedFolder } from '../../../../src/cli/adopt/folder.ts';
 import type { Finding, PythonTask } from '../../../../src/cli/adopt/python-app.ts';
 import { adopt, convertSettings } from '../../../../src/cli/adopt/settings.ts';
+import { parseTls } from '../../../../src/redis/address/tls.ts';
 import { tempFolder } from '../../../support/cleanup.ts';
 
 test('a Python object in a setting is left out and reported, and the other entries stay', () => {
@@ -105,3 +107,25 @@ test.each([
     expect(findings.filter(({ kind }) => kind === 'uncallable')).toMatchObject(named);
   },
 );
+
+test.each([
+  [null, 'none', 1],
+  [2, 2, 0],
+  [undefined, undefined, 0],
+])("the broker's ssl_cert_reqs %s is written as %s", (given, written, notes) => {
+  const tls = { ssl_ca_certs: 'ca.pem', ...(given !== undefined && { ssl_cert_reqs: given }) };
+  const { settings, findings } = withExplicitTls(adoptFrom('5.7.0', { broker_use_ssl: tls }), {});
+  expect(settings['broker_use_ssl']).toEqual({ ssl_ca_certs: 'ca.pem', ssl_cert_reqs: written });
+  expect(findings.filter(({ kind }) => kind === 'tls')).toHaveLength(notes);
+});
+
+test('ssl_cert_reqs None is also translated in a setting that has a password', () => {
+  const adoption = adoptFrom('5.7.0', { broker_use_ssl: { ssl_cert_reqs: null, ssl_password: 'hunter2' } });
+  expect(Object.values(withExplicitTls(adoption, {}).variables)).toMatchObject([{ ssl_cert_reqs: 'none' }]);
+});
+
+test('a null in an earlier settings.json stays, and its workers still check the certificate', () => {
+  const earlier = { broker_use_ssl: { ssl_cert_reqs: null } };
+  expect(withExplicitTls(adoptFrom('5.7.0', earlier), earlier).settings).toEqual(earlier);
+  expect(parseTls(earlier.broker_use_ssl, 'broker_use_ssl', []).verify).toBe(true);
+});
