@@ -79,3 +79,33 @@ CACHES = {"default": {"BACKEND": "django.core.cache.backends.redis.RedisCache", 
   await type(project, 'npx celeriac adopt mysite.celery');
   expect(JSON.parse(project.read('settings.json'))).toMatchObject(expected);
 });
+
+test.each([
+  ['redis://:hunter2@127.0.0.1:1', ['alias', 'list', 'same']],
+  ['redis://127.0.0.1:1/2;redis://127.0.0.1:2/0', ['number', 'option']],
+  ['redis+socket:///missing/redis.sock?virtual_host=3', ['socket']],
+])('adopt warns of each cache in the database of the broker %s', async (broker, shared) => {
+  const project = activeProject(findPython() as string);
+  project.write('mysite/celery.py', CELERY_PY);
+  project.write(
+    'mysite/settings.py',
+    `CELERY_BROKER_URL = "${broker}"
+def redis(location, **options):
+    return {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": location, "OPTIONS": options}
+CACHES = {
+    "default": {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"},
+    "same": redis("redis://127.0.0.1:1/0"),
+    "alias": redis("redis://localhost:1"),
+    "list": redis(["redis://127.0.0.1:1/0", "redis://127.0.0.1:2/0"]),
+    "number": redis("redis://127.0.0.1:1/2"),
+    "option": redis("redis://127.0.0.1:1", db="2"),
+    "port": redis("redis://127.0.0.1:2/0"),
+    "socket": redis("unix:///missing/redis.sock?db=3"),
+    "unset": redis(None),
+}
+`,
+  );
+  const output = await type(project, 'npx celeriac adopt mysite.celery');
+  expect([...output.matchAll(/CACHES\['(\w+)'\]/gu)].map(([, alias]) => alias)).toEqual(shared);
+  expect(output).toContain('`cache.clear()` empties the whole database');
+});
