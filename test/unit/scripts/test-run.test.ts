@@ -92,9 +92,9 @@ describe('the recorded durations of test files', () => {
     expectRecorded();
     expect(quick).toBeLessThan(4);
   });
-  test('keep .ci/run within 60 minutes', () => {
+  test('keep .ci/run within 50 minutes', () => {
     expectRecorded();
-    expect(INSTALL_MINUTES + quick + estimateWallTime(secondsOf('long'), 3) / 60).toBeLessThan(60);
+    expect(INSTALL_MINUTES + quick + estimateWallTime(secondsOf('long'), 3) / 60).toBeLessThan(50);
   });
   test('make the runner start files without a recorded duration first, and then the slowest', () => {
     const known = durations.toSorted(([, a], [, b]) => a - b).map(([file]) => ({ path: join(process.cwd(), file) }));
