@@ -52,6 +52,8 @@ export class FetcherRig {
   startsAt = Infinity;
   readonly skippedTasks = new SkippedTasks();
   readonly deliveries: Delivery[] = [];
+  /** The ids that the fetcher has reported as no longer registered. */
+  readonly lostInstances: string[] = [];
   readonly fetcher: Fetcher;
   #calls: Call[] = [];
 
@@ -85,7 +87,7 @@ export class FetcherRig {
         waiting: () => (this.limited === undefined ? undefined : limits(this.limited, this.startsAt, start)),
         demand: () => this.demand,
         deliver: (deliveries) => this.deliveries.push(...deliveries),
-        onMembershipLost: () => undefined,
+        onMembershipLost: (instance) => void this.lostInstances.push(instance),
         onLost: () => undefined,
         leaseSeconds: 20,
         maxMessageBytes: 1000,

@@ -3,6 +3,9 @@
  * tests.
  */
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { NO_MEMBER } from '../../../../src/broker/fetching/scripts.ts';
+import type { Unacked } from '../../../../src/broker/holding/unacked.ts';
+import { RedisReplyError } from '../../../../src/errors.ts';
 import { envelope } from '../../../support/channel.ts';
 import { FetcherRig, NOTHING_DUE, NOTHING_TAKEN, requestOf } from '../waits.ts';
 
@@ -159,4 +162,13 @@ test('a blocking pop times out after about five seconds when idle, and about one
   quiet.answer(envelope());
   (await rig.next('claim')).answer(false);
   expect(Number((await rig.next('BLMOVE')).args.at(-1))).toBeLessThanOrEqual(1.5);
+});
+
+test('a refusal that arrives after a rejoin is reported for the former id, not for the new one', async () => {
+  (await rig.next('take-due')).answer(NOTHING_DUE);
+  const take = await rig.next('take');
+  rig.fetcher.rejoined({ instance: 'new', reveal: () => Promise.resolve() } as unknown as Unacked);
+  take.refuse(new RedisReplyError(NO_MEMBER, 'not registered'));
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(rig.lostInstances).toEqual(['i']);
 });
