@@ -1,11 +1,12 @@
 /** What Celery's revoke does to a job. Without `terminate`, it may be the pause of an older Python job manager. */
 import { describe, expect, test } from '@jest/globals';
 import { STANDARD_KEYS } from '../../../../src/features/jobs/store/keys.ts';
-import { Celeriac, chord, JobManager } from '../../../../src/index.ts';
+import { Celeriac, chain, chord, JobManager } from '../../../../src/index.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
+import { Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { until } from '../../../support/until.ts';
 import { testWorker } from '../../../support/worker.ts';
@@ -248,4 +249,131 @@ test('a plain revoke does not reach the successor, nor does a worker that learns
   expect(await app.control.inspect({ limit: 1, timeout: 60 }).revoked()).toEqual({ 'c@h': [first] });
   await manager.sendToJob(first, 'go', 'end');
   expect(await app.asyncResult(first).get({ timeout: 60 })).toBe('ended');
+});
+
+/** The job `nested` calls itself `depth` times. Each run goes on beside its call until it is aborted. */
+function nestedJobs(url: string, started: string[]): Celeriac {
+  const app = autoClose(new Celeriac('revoked-job', { brokerUrl: url, resultBackend: url, celeriacLeaseSeconds: 600 }));
+  app.configure({ logger: keepingLogger([]) });
+  app.task('nested', { bind: true, job: true }, (task, depth: number) => {
+    const work = task.step('work', () => {
+      started.push(task.request.id);
+      return new Promise((_, reject) =>
+        task.signal.addEventListener('abort', () => reject(task.signal.reason as Error)),
+      );
+    });
+    const child = app.signature('nested', { args: [depth - 1], queue: 'children' });
+    return depth === 0 ? work : Promise.all([task.call('child', child), work]);
+  });
+  return app;
+}
+
+test('a revoke with terminate cancels the children of a job whose worker has just died', async () => {
+  const url = redis.freshDb();
+  const [proxy, started] = [await Proxy.start(url), [] as string[]];
+  const [doomed, app] = [nestedJobs(proxy.url, started), nestedJobs(url, started)];
+  const workers = [
+    testWorker(doomed, { nodename: 'doomed@h' }),
+    testWorker(app, { queues: app.queues.select({ nodename: 'test@h', include: ['children'] }) }),
+  ];
+  await Promise.all(workers.map((worker) => worker.start()));
+  onCleanup(() => (proxy.refuse(false), Promise.all(workers.map((worker) => worker.stop('cold')))));
+  const parent = await app.sendTask('nested', { args: [2] });
+  await until('all three jobs to run', () => started.length === 3);
+  // To Redis and the other worker, this is a death. The lease outlasts the test, so the message is not recovered.
+  proxy.refuse(true);
+  await parent.revoke({ terminate: true });
+  const manager = autoClose(new JobManager(app));
+  for (const id of started.filter((each) => each !== parent.id)) {
+    await expect(app.asyncResult(id).get({ timeout: 60 })).rejects.toMatchObject({ name: 'TaskRevokedError' });
+    expect((await manager.getJob(id)).status).toBe('cancelled');
+  }
+  expect((await manager.getJob(parent.id)).status).toBe('cancelled');
+});
+
+test('the revokes that cancelJob causes do not multiply with the number of workers', async () => {
+  const countRevokes = async (workerCount: number): Promise<number> => {
+    const url = redis.freshDb();
+    const [proxy, started] = [await Proxy.start(url), [] as string[]];
+    let revokes = 0;
+    proxy.interceptReplies((held) => {
+      const bodies = held.command.flatMap((word) => /"body": ?"([^"]+)"/u.exec(word)?.[1] ?? []);
+      if (bodies.some((body) => /"method": ?"revoke"/u.test(atob(body)))) revokes += 1;
+      held.pass();
+    });
+    const workers = Array.from({ length: workerCount }, (_, i) => {
+      const [own, nodename] = [nestedJobs(proxy.url, started), `w${i}@h`];
+      const queues = own.queues.select({ nodename, include: ['celery', 'children'] });
+      return testWorker(own, { nodename, queues, concurrency: 4 });
+    });
+    await Promise.all(workers.map((worker) => worker.start()));
+    const app = nestedJobs(proxy.url, started);
+    const { id } = await app.sendTask('nested', { args: [3] });
+    await until('all four jobs to run', () => started.length === 4);
+    await autoClose(new JobManager(app)).cancelJob(id);
+    for (const each of started) await until('the end', async () => (await app.asyncResult(each).state()) === 'REVOKED');
+    await Promise.all(workers.map((worker) => worker.stop()));
+    return revokes;
+  };
+  const [few, many] = [await countRevokes(1), await countRevokes(6)];
+  expect(few).toBeGreaterThan(0);
+  // A job's own worker may or may not find its child cancelled already, so the number varies a little.
+  expect(many).toBeLessThanOrEqual(2 * few);
+});
+
+describe('a resume from a Python manager that is still queued', () => {
+  /** The job `first` is followed by a task. Its resume `second` waits in a queue that no worker consumes yet. */
+  async function queuedResume({ isPaused }: { isPaused: boolean }) {
+    const world = await twoWorkers();
+    const { app, manager, port, suspended, pause } = world;
+    const next = await chain(
+      app.signature('job').set({ taskId: 'first' }),
+      app.signature('child', { immutable: true }),
+    ).applyAsync();
+    await until('the job to be known', () => manager.findJob('first'));
+    await (isPaused ? pause('first') : suspended('first'));
+    const metadata = { resumed_from: 'first' };
+    const meta = { task_name: 'job', created_at: '2026-01-01T00:00:00', metadata };
+    const setStatus = (status: string): Promise<unknown> =>
+      port.command('SET', STANDARD_KEYS.meta('second'), JSON.stringify({ ...meta, status }));
+    await setStatus('pending');
+    const kwargs = { original_job_id: 'first', resume_from: {} };
+    await app.sendTask('job', { taskId: 'second', queue: 'later', kwargs, headers: { metadata } });
+    const deliver = (): Promise<unknown> => app.control.addConsumer('later');
+    return { ...world, next, setStatus, deliver };
+  }
+
+  test.each([
+    ['a revoke with terminate and the status "cancelled"', true],
+    ['a revoke with terminate alone', false],
+  ])('ends the paused job and its chain after %s', async (_, setsStatus) => {
+    const { next, setStatus, deliver, revoke, expectCancelled } = await queuedResume({ isPaused: true });
+    await revoke('second', { terminate: true });
+    if (setsStatus) await setStatus('cancelled');
+    await deliver();
+    await expectCancelled('second', 'first');
+    await until('the chain to end', () => next.ready());
+  });
+
+  test('cancels nothing after the plain revoke with which that manager pauses it', async () => {
+    const { app, manager, next, deliver, markPaused, revoke } = await queuedResume({ isPaused: true });
+    await markPaused('second');
+    await revoke('second');
+    await deliver();
+    await until('the pause', async () => (await app.asyncResult('second').state()) === 'PAUSED');
+    expect([(await manager.getJob('first')).status, await next.state()]).toEqual(['resumed', 'PENDING']);
+    const third = await manager.resumeJob('second');
+    await manager.sendToJob(third, 'go', 'end');
+    expect(await app.asyncResult('first').get({ timeout: 60 })).toBe('ended');
+  });
+
+  test('leaves a job that is not paused alone when it is cancelled', async () => {
+    const { app, manager, setStatus, deliver, revoke, expectCancelled } = await queuedResume({ isPaused: false });
+    await revoke('second', { terminate: true });
+    await setStatus('cancelled');
+    await deliver();
+    await expectCancelled('second');
+    await manager.sendToJob('first', 'go', 'end');
+    expect(await app.asyncResult('first').get({ timeout: 60 })).toBe('ended');
+  });
 });
