@@ -44,7 +44,11 @@ async function busyWorker({ url = server.freshDb(), isTestWorker = false, afterR
     : testWorker(app, { concurrency: 1, prefetchMultiplier: 20 });
   if (!isTestWorker) await worker.start();
   const release = (): void => released.resolve(undefined);
-  onCleanup(() => (proxy.refuse(false), proxy.fail(null), release()));
+  onCleanup(() => {
+    proxy.refuse(false);
+    proxy.fail(null);
+    release();
+  });
 
   const results = [await client.sendTask('held', { args: ['held'] })];
   await until('the job to run', () => ran.length === 1);

@@ -185,7 +185,8 @@ async function play(
       // The machine is so busy that the time limit has come before the cut.
       mend();
       await Promise.all([first.kill(), second.kill()]);
-      return await play(pool, cut, servers, deadlineSeconds * 3);
+      await play(pool, cut, servers, deadlineSeconds * 3);
+      return;
     }
     const excused = new Set<Work>();
     await second.kill('SIGCONT');
