@@ -189,13 +189,19 @@ async function play(
       return;
     }
     const excused = new Set<Work>();
+    // A run that ends during the cut frees its slot, and the lease is still valid for a moment. A task may then start, and
+    // so may a job whose result server is still reachable.
+    const hasStartedInCut = (work: Work): boolean =>
+      prefetched.includes(work) &&
+      (!work.task.startsWith('job') || backend !== broker) &&
+      notes().includes(`first starts ${work.label}`);
     await second.kill('SIGCONT');
     await app.control.addConsumer('celery', { destination: ['second@h'] });
     for (const work of all) {
       await until(`the takeover of ${work.label}`, async () => {
         // On a busy machine, the job may rightly expire before the second worker gets to it.
         if (work.expires && count('charges', work) === 0 && isOverdue(work)) excused.add(work);
-        if (excused.has(work)) return true;
+        if (excused.has(work) || hasStartedInCut(work)) return true;
         if (work.waitsFor !== 'approval') return (await stateOf(work)) === 'SUCCESS';
         return notes().includes(`second starts ${work.label}`) && isWaiting(work);
       });
@@ -203,9 +209,7 @@ async function play(
     const lastDeadline = Math.max(...sentAt.values()) + deadlineSeconds * 1000;
     await until('the deadlines to pass', () => Date.now() > lastDeadline);
 
-    // A run that ends during the cut frees its slot. A task that then starts under a valid lease runs twice.
-    for (const work of prefetched)
-      if (!work.task.startsWith('job') && notes().includes(`first starts ${work.label}`)) excused.add(work);
+    const checked = all.filter((work) => !excused.has(work) && !hasStartedInCut(work));
     const notesBefore = notes().length;
     mend();
     touch('return');
@@ -215,7 +219,6 @@ async function play(
     });
     expect(await first.stop()).toBe(0);
 
-    const checked = all.filter((work) => !excused.has(work));
     const isChecked = (line: string): boolean => checked.some(({ label }) => line.endsWith(` ${label}`));
     expect(notes().slice(notesBefore).filter(isChecked)).toEqual([]);
     for (const work of checked) if (work.waitsFor === 'approval') await manager.sendToJob(idOf(work), 'approval');
