@@ -46,6 +46,7 @@ const rooms = {
   ],
   features: ['continuation', 'jobs', 'admission', 'history', 'batches'],
   'features/jobs': ['store', 'upkeep', 'run', 'worker'],
+  'features/jobs/store': ['format', 'access', 'journal', 'resumes', 'lifecycle'],
   'features/jobs/run': ['tree', 'lists', 'journal', 'outcomes', 'waits', 'steps'],
   'worker/pool': ['base', 'loop', 'wire', 'child', 'parent'],
   operations: ['base', 'state', 'workflow', 'health', 'why', 'waiting', 'queues', 'rerun', 'history'],

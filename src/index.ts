@@ -83,7 +83,7 @@ export { createLogger, type Logger, type LogFields, type LogOptions } from './lo
 export type { Job, JobError, JobProgress } from './manager/job.ts';
 export type { JobPage, JobQuery } from './manager/list.ts';
 export { JobManager, type CreateJobOptions, type JobLogLine } from './manager/manager.ts';
-export type { JobStatus } from './features/jobs/store/status.ts';
+export type { JobStatus } from './features/jobs/store/format/status.ts';
 export { PythonError, TaskError, type WireException } from './protocol/exceptions.ts';
 export { loadPickle, type LoadPickleOptions } from './protocol/pickle/read.ts';
 export { dumpPickle } from './protocol/pickle/write.ts';
@@ -109,9 +109,9 @@ export { circuitBreaker, type CircuitBreaker, type CircuitBreakerOptions } from 
 export type { CacheOptions } from './tasks/context/caching.ts';
 export { BaseTask, CheckpointableTask, DatabaseTask, ResumableTask, type Session } from './app/job-handlers.ts';
 export type { ThrottleOptions } from './tasks/context/throttle.ts';
-export type { JobStep } from './features/jobs/store/journal-fields.ts';
-export type { SentValue } from './features/jobs/store/job-values.ts';
-export type { JobWaiting } from './features/jobs/store/job-waiting.ts';
+export type { JobStep } from './features/jobs/store/format/journal-fields.ts';
+export type { SentValue } from './features/jobs/store/lifecycle/job-values.ts';
+export type { JobWaiting } from './features/jobs/store/format/job-waiting.ts';
 export type { StepOptions } from './features/jobs/run/steps/step-retry.ts';
 export type { WaitForOptions, WaitOptions } from './features/jobs/run/steps/step-work.ts';
 export type { WaitingStep } from './protocol/waits.ts';

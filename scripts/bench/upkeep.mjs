@@ -7,7 +7,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cleanupCompletedJobs } from '../../src/features/jobs/maintenance.ts';
-import { openJobStore } from '../../src/features/jobs/store/open-store.ts';
+import { openJobStore } from '../../src/features/jobs/store/access/open-store.ts';
 import { serveUnattended } from '../../src/features/jobs/upkeep/unattended.ts';
 import { Upkeep } from '../../src/features/jobs/upkeep/upkeep.ts';
 import { Celeriac, startWorker } from '../../src/index.ts';

@@ -31,7 +31,7 @@ import {
   type WaitOptions,
 } from '../features/jobs/run/steps/step-work.ts';
 import { mayBeReplay } from '../features/jobs/run/quiet-replay.ts';
-import type { JobKeys } from '../features/jobs/store/keys.ts';
+import type { JobKeys } from '../features/jobs/store/format/keys.ts';
 import { waitsOf } from '../protocol/waits.ts';
 import { isJobMessage } from '../protocol/job-message.ts';
 import { CoreContext, partsOf, type RetryOptions, type TaskLogger } from '../tasks/context/context.ts';

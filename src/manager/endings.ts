@@ -13,10 +13,10 @@ import {
   STATUS_OF_STATE,
   type IdleJobOutcome,
   type IdleJobPorts,
-} from '../features/jobs/store/ending.ts';
-import { markIdleCancel } from '../features/jobs/store/idle-cancels.ts';
-import type { JobStatus } from '../features/jobs/store/status.ts';
-import { nowIso, type JobStore } from '../features/jobs/store/store.ts';
+} from '../features/jobs/store/lifecycle/ending.ts';
+import { markIdleCancel } from '../features/jobs/store/lifecycle/idle-cancels.ts';
+import type { JobStatus } from '../features/jobs/store/format/status.ts';
+import { nowIso, type JobStore } from '../features/jobs/store/access/store.ts';
 import { PythonError, toWireException } from '../protocol/exceptions.ts';
 import type { ResultRecord } from '../protocol/result-meta.ts';
 import { FAILURE, SUCCESS } from '../protocol/states.ts';

@@ -3,7 +3,7 @@
  * pub/sub. Changes that are not published, such as a pause request or a dead worker, are detected by polling.
  */
 import type { Backend } from '../backend/backend.ts';
-import { FINAL_STATUSES } from '../features/jobs/store/status.ts';
+import { FINAL_STATUSES } from '../features/jobs/store/format/status.ts';
 import { Wakeup } from '../util/async/wakeup.ts';
 import type { Job } from './job.ts';
 import type { FollowedJob } from './reader.ts';

@@ -5,11 +5,11 @@
 import type { Celeriac } from '../app/app.ts';
 import { SEND_MARK, type SendMark } from '../broker/routing/send-marks.ts';
 import { appParts } from '../client/app.ts';
-import type { JobMeta } from '../features/jobs/store/meta.ts';
-import { continuedJobs, ownerOf } from '../features/jobs/store/resume-links.ts';
-import { parseTimestamp, type JobStore } from '../features/jobs/store/store.ts';
+import type { JobMeta } from '../features/jobs/store/format/meta.ts';
+import { continuedJobs, ownerOf } from '../features/jobs/store/resumes/resume-links.ts';
+import { parseTimestamp, type JobStore } from '../features/jobs/store/access/store.ts';
 import { setTimeout } from '../util/async/timers.ts';
-import { sendAgain } from '../features/jobs/store/send-again.ts';
+import { sendAgain } from '../features/jobs/store/resumes/send-again.ts';
 
 /** If a job is still unsent this long after its creation, the process that created it is assumed to have crashed. */
 const SENDING_MS = 10_000;

@@ -1,16 +1,16 @@
 /** The public `Job` object, which is assembled from the job's Redis keys and its task's result. */
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { exceptionRepr, pyStr, readWireException } from '../protocol/exceptions.ts';
-import { factsOf } from '../features/jobs/store/facts.ts';
-import { FINAL_STATUSES, isLost, PAUSED, statusOf, type JobStatus } from '../features/jobs/store/status.ts';
-import type { IndexEntry } from '../features/jobs/store/job-index.ts';
-import { parseTimestamp, type StoredJob } from '../features/jobs/store/store.ts';
+import { factsOf } from '../features/jobs/store/lifecycle/facts.ts';
+import { FINAL_STATUSES, isLost, PAUSED, statusOf, type JobStatus } from '../features/jobs/store/format/status.ts';
+import type { IndexEntry } from '../features/jobs/store/access/job-index.ts';
+import { parseTimestamp, type StoredJob } from '../features/jobs/store/access/store.ts';
 import { loads } from '../protocol/serializers/json.ts';
 import { isoformat } from '../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
-import type { JobStep } from '../features/jobs/store/journal-fields.ts';
-import type { JobWaiting } from '../features/jobs/store/job-waiting.ts';
+import type { JobStep } from '../features/jobs/store/format/journal-fields.ts';
+import type { JobWaiting } from '../features/jobs/store/format/job-waiting.ts';
 
 /** The error with which a job failed. */
 export interface JobError {

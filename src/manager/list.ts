@@ -6,10 +6,10 @@
  */
 import { sizes } from '../broker/places/count.ts';
 import { InputError, RedisReplyError } from '../errors.ts';
-import { FIRST_CURSOR, type IndexPlace } from '../features/jobs/store/job-index.ts';
-import { JOB_STATUSES, type JobStatus } from '../features/jobs/store/status.ts';
-import type { JobStore } from '../features/jobs/store/store.ts';
-import { WaitIndex } from '../features/jobs/store/wait-index.ts';
+import { FIRST_CURSOR, type IndexPlace } from '../features/jobs/store/access/job-index.ts';
+import { JOB_STATUSES, type JobStatus } from '../features/jobs/store/format/status.ts';
+import type { JobStore } from '../features/jobs/store/access/store.ts';
+import { WaitIndex } from '../features/jobs/store/access/wait-index.ts';
 import { WAIT_KINDS, type WaitingStep } from '../protocol/waits.ts';
 import { isOutage } from '../redis/base/classify-error.ts';
 import type { Job } from './job.ts';

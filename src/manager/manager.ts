@@ -1,7 +1,7 @@
 /**
  * Creates, watches, pauses, resumes, restarts, cancels and lists jobs, which are built on top of tasks. Celery has no
  * jobs, but Python applications often build their own job managers on it. This class uses the same Redis keys as those
- * (src/features/jobs/store/keys.ts), so both can manage the same jobs at the same time.
+ * (src/features/jobs/store/format/keys.ts), so both can manage the same jobs at the same time.
  *
  * Each operation orders its steps so that a crash after any step is safe. A job is stored before its message is sent.
  * Resuming a job creates a new job, whose id is stored on the old job before the new one is sent.
@@ -15,15 +15,15 @@ import type { Celeriac } from '../app/app.ts';
 import type { ApplyOptions, Task } from '../client/task.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { JobConflictError, JobNotFoundError } from '../errors.ts';
-import { readCheckpoint, savedAtOf } from '../features/jobs/store/checkpoint-format.ts';
-import { lastSuccessor } from '../features/jobs/store/current-job.ts';
-import { CANCELLED, closeJob } from '../features/jobs/store/ending.ts';
-import { jobsRedis } from '../features/jobs/store/jobs-redis.ts';
-import { jobKeysAt } from '../features/jobs/store/keys.ts';
-import { forgetJob } from '../features/jobs/store/forget.ts';
-import { FINAL_STATUSES, PAUSED, readStatus } from '../features/jobs/store/status.ts';
-import { canvasWarnings } from '../features/jobs/store/succession.ts';
-import { JobStore, nowIso, type StoredJob } from '../features/jobs/store/store.ts';
+import { readCheckpoint, savedAtOf } from '../features/jobs/store/format/checkpoint-format.ts';
+import { lastSuccessor } from '../features/jobs/store/resumes/current-job.ts';
+import { CANCELLED, closeJob } from '../features/jobs/store/lifecycle/ending.ts';
+import { jobsRedis } from '../features/jobs/store/access/jobs-redis.ts';
+import { jobKeysAt } from '../features/jobs/store/format/keys.ts';
+import { forgetJob } from '../features/jobs/store/lifecycle/forget.ts';
+import { FINAL_STATUSES, PAUSED, readStatus } from '../features/jobs/store/format/status.ts';
+import { canvasWarnings } from '../features/jobs/store/resumes/succession.ts';
+import { JobStore, nowIso, type StoredJob } from '../features/jobs/store/access/store.ts';
 import { serveUnattended } from '../features/jobs/upkeep/unattended.ts';
 import { Upkeep } from '../features/jobs/upkeep/upkeep.ts';
 import { loads } from '../protocol/serializers/json.ts';
@@ -36,7 +36,7 @@ import { jobEvents } from './events.ts';
 import { JobSender } from './job-sender.ts';
 import { isHalfCancelled, isJobId, type Job } from './job.ts';
 import { JobList, type JobPage, type JobQuery } from './list.ts';
-import { Members } from '../features/jobs/store/members.ts';
+import { Members } from '../features/jobs/store/access/members.ts';
 import { outlastingOutage, unlessUnreachable } from './outages.ts';
 import { indexJobs } from './python-resumes.ts';
 import { JobReader, type FollowedJob } from './reader.ts';
@@ -46,9 +46,9 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
 import { errorMessage } from '../util/values/error-message.ts';
-import { sendValue, type SentValue } from '../features/jobs/store/job-values.ts';
-import { wakeJob } from '../features/jobs/store/job-waiting.ts';
-import { suspendedMessagesOf } from '../features/jobs/store/open-store.ts';
+import { sendValue, type SentValue } from '../features/jobs/store/lifecycle/job-values.ts';
+import { wakeJob } from '../features/jobs/store/format/job-waiting.ts';
+import { suspendedMessagesOf } from '../features/jobs/store/access/open-store.ts';
 
 export type { CreateJobOptions };
 

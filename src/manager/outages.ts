@@ -8,7 +8,7 @@ import { isBackendOutage, outageError } from '../backend/retry.ts';
 import { retryPolicy } from '../backend/retry-policy.ts';
 import { appParts, type CoreApp } from '../client/app.ts';
 import { BackendError, BrokerConnectionError, RedisReplyError } from '../errors.ts';
-import { jobsRedis } from '../features/jobs/store/jobs-redis.ts';
+import { jobsRedis } from '../features/jobs/store/access/jobs-redis.ts';
 import { isWorkerCode } from '../tasks/context/context.ts';
 import { errorMessage } from '../util/values/error-message.ts';
 

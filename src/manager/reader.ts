@@ -3,15 +3,15 @@
  * task states. For lists, each call has a size limit and large results are omitted. `getJob` returns them in full.
  */
 import type { Backend } from '../backend/backend.ts';
-import type { JobStore, SizedJob, StoredJob } from '../features/jobs/store/store.ts';
+import type { JobStore, SizedJob, StoredJob } from '../features/jobs/store/access/store.ts';
 import { isCompressed } from '../protocol/compression/result-compression.ts';
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { Chunker } from '../util/async/chunker.ts';
 import { jobOf, type Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
-import type { Members } from '../features/jobs/store/members.ts';
-import { readStartVersion, readSteps, shownStep } from '../features/jobs/store/journal-fields.ts';
-import { readKeptSteps } from '../features/jobs/store/kept-steps.ts';
+import type { Members } from '../features/jobs/store/access/members.ts';
+import { readStartVersion, readSteps, shownStep } from '../features/jobs/store/format/journal-fields.ts';
+import { readKeptSteps } from '../features/jobs/store/journal/kept-steps.ts';
 
 export interface JobReaderPorts {
   readonly store: JobStore;

@@ -1,7 +1,7 @@
-/** Prepares the first send of a job's task. Later sends use its stored message (features/jobs/store/send-again.ts). */
+/** Prepares the first send of a job's task. Later sends use its stored message (features/jobs/store/resumes/send-again.ts). */
 import type { SendOptions } from '../client/send.ts';
 import { InputError, ValidationError } from '../errors.ts';
-import type { MessageRecord } from '../features/jobs/store/record.ts';
+import type { MessageRecord } from '../features/jobs/store/format/record.ts';
 import { isTooManyArguments } from '../tasks/arguments/binding.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 

@@ -45,7 +45,7 @@ export const SAME_KEY_HEADER = 'celeriac_same_key';
 /** Header that is true after `task.snooze()`, which leaves `retries` unchanged. */
 export const SNOOZED_HEADER = 'celeriac_snoozed';
 
-/** Header with the hash of a call's first attempt, to which its stored steps belong (features/jobs/store/call.ts). */
+/** Header with the hash of a call's first attempt, to which its stored steps belong (features/jobs/store/format/call.ts). */
 export const CALL_HEADER = 'celeriac_call';
 
 /**

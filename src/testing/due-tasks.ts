@@ -2,7 +2,7 @@
 import type { Celeriac } from '../app/app.ts';
 import type { ParkedMessage } from '../broker/places/place.ts';
 import type { Places } from '../broker/places/places.ts';
-import { statesWhileWaiting } from '../features/jobs/store/ended-waits.ts';
+import { statesWhileWaiting } from '../features/jobs/store/journal/ended-waits.ts';
 import { waitsOf } from '../protocol/waits.ts';
 
 /** Allows for Redis' clock, by which a wake-up makes a message due. */

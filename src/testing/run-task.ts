@@ -27,7 +27,7 @@ import { failedCall } from '../features/jobs/run/waits/child-calls.ts';
 import { Journal } from '../features/jobs/run/journal/journal.ts';
 import { decodeResult, encodeResult } from '../features/jobs/run/outcomes/step-result.ts';
 import { storeError } from '../features/jobs/run/outcomes/stored-error.ts';
-import { STANDARD_KEYS } from '../features/jobs/store/keys.ts';
+import { STANDARD_KEYS } from '../features/jobs/store/format/keys.ts';
 import { VersionedProgress } from '../features/jobs/run/journal/versioned-progress.ts';
 import { count, describe } from '../tasks/options/row.ts';
 import { omitDefaults } from '../tasks/arguments/defaults.ts';

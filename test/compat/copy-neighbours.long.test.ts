@@ -2,7 +2,7 @@
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { STANDARD_KEYS as keys } from '../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS as keys } from '../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, JobManager } from '../../src/index.ts';
 import { autoClose, useRedis } from '../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../support/processes.ts';

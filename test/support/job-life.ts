@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { chain, chord, signature, JobManager, type Job } from '../../src/index.ts';
 import { JobConflictError } from '../../src/errors.ts';
-import { FINAL_STATUSES, type JobStatus } from '../../src/features/jobs/store/status.ts';
+import { FINAL_STATUSES, type JobStatus } from '../../src/features/jobs/store/format/status.ts';
 import type { Did, JobWorld, Trouble } from './job-world.ts';
 import { seededRandom, type Random } from './random.ts';
 import { until } from './until.ts';

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { Celeriac, JobManager } from '../../src/index.ts';
-import { STANDARD_KEYS } from '../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS } from '../../src/features/jobs/store/format/keys.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from './channel.ts';
 import { keepForFile, onCleanup } from './cleanup.ts';

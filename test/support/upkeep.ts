@@ -1,7 +1,7 @@
 /** Runs the upkeep of jobs on demand, so that a test waits neither for its intervals nor for a day to pass. */
-import { openJobStore } from '../../src/features/jobs/store/open-store.ts';
-import { FIELD } from '../../src/features/jobs/store/record.ts';
-import type { JobStore } from '../../src/features/jobs/store/store.ts';
+import { openJobStore } from '../../src/features/jobs/store/access/open-store.ts';
+import { FIELD } from '../../src/features/jobs/store/format/record.ts';
+import type { JobStore } from '../../src/features/jobs/store/access/store.ts';
 import { Upkeep } from '../../src/features/jobs/upkeep/upkeep.ts';
 import type { Celeriac } from '../../src/index.ts';
 

@@ -3,12 +3,12 @@
  * `celery.health_check`. The names match those used by Python job managers. No counterpart in Celery.
  */
 import type { FeatureApp } from '../../client/feature.ts';
-import { forgetOldJobs } from './store/forget.ts';
-import { jobsRedis } from './store/jobs-redis.ts';
-import { jobKeysAt } from './store/keys.ts';
-import { pruneIndex } from './store/pruning.ts';
-import { FINAL_STATUSES, readStatus, type JobStatus } from './store/status.ts';
-import { JobStore, nowIso } from './store/store.ts';
+import { forgetOldJobs } from './store/lifecycle/forget.ts';
+import { jobsRedis } from './store/access/jobs-redis.ts';
+import { jobKeysAt } from './store/format/keys.ts';
+import { pruneIndex } from './store/lifecycle/pruning.ts';
+import { FINAL_STATUSES, readStatus, type JobStatus } from './store/format/status.ts';
+import { JobStore, nowIso } from './store/access/store.ts';
 
 const DAY_MS = 86_400_000;
 /** Smaller than the managers' page, whose check of 1,500 keys can block a busy Redis for more than 20 ms. */

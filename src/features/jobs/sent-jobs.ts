@@ -14,10 +14,10 @@ import { readHeaders, readTaskBody } from '../../protocol/task-message.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { withTimeout } from '../../util/async/with-timeout.ts';
-import { jobsRedis } from './store/jobs-redis.ts';
-import { jobKeysAt } from './store/keys.ts';
-import { recordOf, type MessageOrigin } from './store/record.ts';
-import { JobStore } from './store/store.ts';
+import { jobsRedis } from './store/access/jobs-redis.ts';
+import { jobKeysAt } from './store/format/keys.ts';
+import { recordOf, type MessageOrigin } from './store/format/record.ts';
+import { JobStore } from './store/access/store.ts';
 
 /** The longest time that a send waits for the result backend. */
 const MAX_WAIT_MS = 3000;

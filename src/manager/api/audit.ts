@@ -3,7 +3,7 @@
  * produces a Redis stream entry and a log line. Neither contains task arguments or API keys.
  */
 import type { Config } from '../../config/config.ts';
-import { jobKeysAt } from '../../features/jobs/store/keys.ts';
+import { jobKeysAt } from '../../features/jobs/store/format/keys.ts';
 import type { Logger } from '../../log.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import type { RedisPort } from '../../redis/base/port.ts';

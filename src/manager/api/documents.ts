@@ -9,8 +9,8 @@ import { TASK_PLACES, WAITING_STATES } from '../../operations/base/task-places.t
 import { CONDITION_KINDS, SEVERITIES } from '../../operations/health/kinds.ts';
 import { HISTORY_STATES } from '../../features/history/record.ts';
 import { PERIODS, QUEUE_PERIODS } from '../../features/history/statistics/periods.ts';
-import { JOB_STATUSES } from '../../features/jobs/store/status.ts';
-import { STEP_STATES } from '../../features/jobs/store/step-states.ts';
+import { JOB_STATUSES } from '../../features/jobs/store/format/status.ts';
+import { STEP_STATES } from '../../features/jobs/store/format/step-states.ts';
 
 export const anyObject = z.record(z.string(), z.unknown());
 const nullableString = z.string().nullable();

@@ -25,7 +25,7 @@ import { readBroker, readResultServer } from '../../operations/health/reading/se
 import { StrandedChords } from '../../operations/health/reading/stranded-chords.ts';
 import { readUnseenJobs, type PendingJobs } from '../../operations/health/reading/unseen-jobs.ts';
 import { UnstoredResults, type ResultPorts } from '../../operations/health/reading/unstored-results.ts';
-import { jobKeys } from '../../features/jobs/store/keys.ts';
+import { jobKeys } from '../../features/jobs/store/format/keys.ts';
 import type { HungChord, Symptoms } from '../../operations/health/symptoms.ts';
 import { THRESHOLDS } from '../../operations/health/thresholds.ts';
 import { departedWorkers, isRecentlyLost, type DepartedWorker } from '../../operations/history/departed-workers.ts';

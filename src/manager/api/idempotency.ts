@@ -6,7 +6,7 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { InputError } from '../../errors.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
-import type { JobStore } from '../../features/jobs/store/store.ts';
+import type { JobStore } from '../../features/jobs/store/access/store.ts';
 import type { Principal } from './principal.ts';
 
 const TTL_SECONDS = 86_400;

@@ -3,7 +3,7 @@
  * closes when the job finishes.
  */
 import type { Request, Response } from 'express';
-import { FINAL_STATUSES } from '../../features/jobs/store/status.ts';
+import { FINAL_STATUSES } from '../../features/jobs/store/format/status.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 import type { Job } from '../job.ts';
 import type { JobManager } from '../manager.ts';

@@ -1,10 +1,10 @@
 /** Predicts whether a worker will discard a message because of its `expires`. */
 import type { Found } from '../../broker/places/place.ts';
 import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
-import { continuedJobs, ownerOf } from '../../features/jobs/store/resume-links.ts';
-import { canExpire } from '../../features/jobs/store/expiry.ts';
-import { jobKeysAt } from '../../features/jobs/store/keys.ts';
-import { JobStore } from '../../features/jobs/store/store.ts';
+import { continuedJobs, ownerOf } from '../../features/jobs/store/resumes/resume-links.ts';
+import { canExpire } from '../../features/jobs/store/lifecycle/expiry.ts';
+import { jobKeysAt } from '../../features/jobs/store/format/keys.ts';
+import { JobStore } from '../../features/jobs/store/access/store.ts';
 import { timeIn } from './message-times.ts';
 import type { OperationsPorts } from './ports.ts';
 import { isLaterAttempt } from '../../protocol/origin.ts';

@@ -19,10 +19,10 @@ import type { ArgumentChanges } from './rerun-arguments.ts';
 import { planRerun, refuse, type RequeuePlan, type RerunPlan, type RerunPorts } from './rerun-plan.ts';
 import { savedWork } from '../state/saved-work.ts';
 import { UNKNOWN_CALL } from '../../backend/progress.ts';
-import { callOf, readCall } from '../../features/jobs/store/call.ts';
-import { Progress } from '../../features/jobs/store/call-progress.ts';
+import { callOf, readCall } from '../../features/jobs/store/format/call.ts';
+import { Progress } from '../../features/jobs/store/journal/call-progress.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
-import { jobKeys } from '../../features/jobs/store/keys.ts';
+import { jobKeys } from '../../features/jobs/store/format/keys.ts';
 
 /** Options for rerunning a failed or lost task, including changes to its arguments. */
 export interface RerunOptions extends ArgumentChanges {

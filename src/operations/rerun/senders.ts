@@ -5,9 +5,9 @@
 import { Flags } from '../../features/history/flags.ts';
 import type { HistoryKeys } from '../../features/history/keys.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
-import { awaitedCalls } from '../../features/jobs/store/children.ts';
-import { jobKeys, jobKeysAt } from '../../features/jobs/store/keys.ts';
-import { JobStore } from '../../features/jobs/store/store.ts';
+import { awaitedCalls } from '../../features/jobs/store/access/children.ts';
+import { jobKeys, jobKeysAt } from '../../features/jobs/store/format/keys.ts';
+import { JobStore } from '../../features/jobs/store/access/store.ts';
 import { isChildId } from '../../protocol/child-ids.ts';
 import { storedStates } from '../state/stored-state.ts';
 import type { HistoryPorts } from './ports.ts';

@@ -1,8 +1,8 @@
 /** Tells what a failed task has saved of its work, which a rerun repeats and a resume keeps. */
 import { ANY_CALL } from '../../backend/progress.ts';
-import { readCheckpoint } from '../../features/jobs/store/checkpoint-format.ts';
-import { STEP_COUNT } from '../../features/jobs/store/journal-fields.ts';
-import { jobKeys } from '../../features/jobs/store/keys.ts';
+import { readCheckpoint } from '../../features/jobs/store/format/checkpoint-format.ts';
+import { STEP_COUNT } from '../../features/jobs/store/format/journal-fields.ts';
+import { jobKeys } from '../../features/jobs/store/format/keys.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 
 /** Returns null if nothing is saved, or if it cannot be read: the answer only selects a note or an advice. */

@@ -2,8 +2,8 @@
 import type { Found } from '../../broker/places/place.ts';
 import { OBSTACLE_ATTRIBUTE } from '../../client/control/obstacles.ts';
 import { registeredNames } from '../../client/control/registered-names.ts';
-import { progressOf, statesWhileWaiting, type SuspendedTask } from '../../features/jobs/store/ended-waits.ts';
-import { neededVersion } from '../../features/jobs/store/needed-version.ts';
+import { progressOf, statesWhileWaiting, type SuspendedTask } from '../../features/jobs/store/journal/ended-waits.ts';
+import { neededVersion } from '../../features/jobs/store/journal/needed-version.ts';
 import type { Waits } from '../../protocol/waits.ts';
 import type { Fleet } from '../base/fleet.ts';
 import type { OperationsPorts } from '../base/ports.ts';

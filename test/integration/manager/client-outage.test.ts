@@ -1,7 +1,7 @@
 /** An application's own `JobManager` while Redis is unreachable. It gives up after one second here, instead of 19. */
 import { expect, test } from '@jest/globals';
 import { BackendError, Celeriac, JobManager, TimeoutError } from '../../../src/index.ts';
-import { jobsRedis } from '../../../src/features/jobs/store/jobs-redis.ts';
+import { jobsRedis } from '../../../src/features/jobs/store/access/jobs-redis.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startJobApi } from '../../support/job-api.ts';

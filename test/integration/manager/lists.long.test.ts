@@ -1,7 +1,7 @@
 /** Job lists and their index, including many jobs with the same timestamp, and expired jobs. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
-import type { JobStore } from '../../../src/features/jobs/store/store.ts';
+import type { JobStore } from '../../../src/features/jobs/store/access/store.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';

@@ -2,7 +2,7 @@
 import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { STANDARD_KEYS } from '../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS } from '../../../src/features/jobs/store/format/keys.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';

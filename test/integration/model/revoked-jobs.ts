@@ -2,9 +2,9 @@
  * A plain revoke of a started job may be half of a Python manager's pause. So the worker leaves the job's keys without a TTL,
  * and the upkeep ends the job a quarter of an hour later. This lets that time pass, but only for revoked jobs.
  */
-import { openJobStore } from '../../../src/features/jobs/store/open-store.ts';
-import { FIELD } from '../../../src/features/jobs/store/record.ts';
-import type { JobStore } from '../../../src/features/jobs/store/store.ts';
+import { openJobStore } from '../../../src/features/jobs/store/access/open-store.ts';
+import { FIELD } from '../../../src/features/jobs/store/format/record.ts';
+import type { JobStore } from '../../../src/features/jobs/store/access/store.ts';
 import { Upkeep } from '../../../src/features/jobs/upkeep/upkeep.ts';
 import type { Celeriac } from '../../../src/index.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { BrokerConnectionError, ConfigError } from '../../../src/errors.ts';
-import { STANDARD_KEYS } from '../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS } from '../../../src/features/jobs/store/format/keys.ts';
 import { Repair, type RepairPorts } from '../../../src/manager/repair.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { Celeriac } from '../../../src/index.ts';
-import { optionsOfTask } from '../../../src/features/jobs/store/send-again.ts';
+import { optionsOfTask } from '../../../src/features/jobs/store/resumes/send-again.ts';
 import { checkArguments } from '../../../src/manager/sending.ts';
 
 test("a job is sent with its task's options, including annotations", () => {

@@ -4,8 +4,8 @@
  * process_with_checkpoints), which use the same Redis keys.
  */
 import type { KeyValue } from '../../../backend/key-value.ts';
-import { readMeta } from '../store/meta.ts';
-import type { JobKeys } from '../store/keys.ts';
+import { readMeta } from '../store/format/meta.ts';
+import type { JobKeys } from '../store/format/keys.ts';
 import { isJobMessage } from '../../../protocol/job-message.ts';
 import type { Checkpoint } from './journal/checkpoint.ts';
 import { JobLog, type JobLogOptions } from './job-log.ts';

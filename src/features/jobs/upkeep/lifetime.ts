@@ -9,9 +9,9 @@
 import type { Backend } from '../../../backend/backend.ts';
 import * as reply from '../../../redis/scripting/reply.ts';
 import { defineScript } from '../../../redis/scripting/script.ts';
-import { ttlAfter, type JobKeys } from '../store/keys.ts';
-import type { JobStatus } from '../store/status.ts';
-import type { JobStore, StoredJob } from '../store/store.ts';
+import { ttlAfter, type JobKeys } from '../store/format/keys.ts';
+import type { JobStatus } from '../store/format/status.ts';
+import type { JobStore, StoredJob } from '../store/access/store.ts';
 
 /** A job as a check has read it. `further` is the stored state of its task. */
 export interface KeptJob extends StoredJob {

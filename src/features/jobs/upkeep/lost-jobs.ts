@@ -17,12 +17,12 @@ import type { Logger } from '../../../log.ts';
 import { toWireException } from '../../../protocol/exceptions.ts';
 import { FAILURE } from '../../../protocol/states.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
-import { CANCELLED, closeJob, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from '../store/ending.ts';
-import { Members } from '../store/members.ts';
-import { FIELD, type MessageRecord } from '../store/record.ts';
-import { continuedJobs, ownerOf } from '../store/resume-links.ts';
-import { readStatus } from '../store/status.ts';
-import { nowIso, type StoredJob } from '../store/store.ts';
+import { CANCELLED, closeJob, finishIdleJob, STATUS_OF_STATE, type IdleJobPorts } from '../store/lifecycle/ending.ts';
+import { Members } from '../store/access/members.ts';
+import { FIELD, type MessageRecord } from '../store/format/record.ts';
+import { continuedJobs, ownerOf } from '../store/resumes/resume-links.ts';
+import { readStatus } from '../store/format/status.ts';
+import { nowIso, type StoredJob } from '../store/access/store.ts';
 import type { KeptJob, KeptJobs } from './lifetime.ts';
 
 export interface LostJobsPorts extends IdleJobPorts {

@@ -7,10 +7,10 @@ import type { Config } from '../../../config/config.ts';
 import * as reply from '../../../redis/scripting/reply.ts';
 import { defineScript } from '../../../redis/scripting/script.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
-import { neededCalls } from '../store/children.ts';
-import { latestJob } from '../store/current-job.ts';
-import type { MessageRecord } from '../store/record.ts';
-import type { JobStore, StoredJob } from '../store/store.ts';
+import { neededCalls } from '../store/access/children.ts';
+import { latestJob } from '../store/resumes/current-job.ts';
+import type { MessageRecord } from '../store/format/record.ts';
+import type { JobStore, StoredJob } from '../store/access/store.ts';
 
 interface Ports {
   readonly backend: Backend;

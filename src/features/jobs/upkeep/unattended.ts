@@ -13,8 +13,8 @@ import type { Logger } from '../../../log.ts';
 import { waitsOf } from '../../../protocol/waits.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { periodic } from '../../../util/async/periodic.ts';
-import { fieldsWithEndedCalls } from '../store/ended-calls.ts';
-import { statesWhileWaiting } from '../store/ended-waits.ts';
+import { fieldsWithEndedCalls } from '../store/journal/ended-calls.ts';
+import { statesWhileWaiting } from '../store/journal/ended-waits.ts';
 import { roundSeconds } from './upkeep.ts';
 
 interface Ports {

@@ -8,7 +8,7 @@ import { periodic } from '../../../util/async/periodic.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import { endOfTurn } from '../../../util/async/turns.ts';
-import { fieldsWithEndedCalls } from '../store/ended-calls.ts';
+import { fieldsWithEndedCalls } from '../store/journal/ended-calls.ts';
 
 type Ports = Pick<Parts, 'backend' | 'broker' | 'channel' | 'logger' | 'signal'>;
 

@@ -4,7 +4,7 @@
  */
 import type { TaskMeta } from '../../../protocol/result-meta.ts';
 import { STARTED } from '../../../protocol/states.ts';
-import { parseTimestamp } from '../store/meta.ts';
+import { parseTimestamp } from '../store/format/meta.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { JobClosingPorts } from './job-closing.ts';
 

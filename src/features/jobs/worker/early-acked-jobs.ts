@@ -6,8 +6,8 @@ import type { OwnedResources } from '../../../broker/leases/reconciler.ts';
 import * as reply from '../../../redis/scripting/reply.ts';
 import { defineScript } from '../../../redis/scripting/script.ts';
 import type { WorkerState } from '../../../worker/request/state.ts';
-import { FIELD } from '../store/record.ts';
-import type { JobStore } from '../store/store.ts';
+import { FIELD } from '../store/format/record.ts';
+import type { JobStore } from '../store/access/store.ts';
 
 /** The id of no worker. Every release treats a job with it as lost with its worker. */
 const NO_INSTANCE = '00000000-0000-7000-8000-000000000000';

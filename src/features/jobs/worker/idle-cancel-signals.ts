@@ -1,11 +1,11 @@
-/** Sends `taskRevoked` for the jobs that were cancelled while they had no message (../store/idle-cancels.ts). */
+/** Sends `taskRevoked` for the jobs that were cancelled while they had no message (../store/lifecycle/idle-cancels.ts). */
 import type { Envelope } from '../../../protocol/envelope.ts';
 import { readHeaders } from '../../../protocol/task-message.ts';
 import { signals } from '../../../signals/signals.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import { emitRevoked } from '../../../worker/reporting/worker-signals.ts';
-import { claimIdleCancel } from '../store/idle-cancels.ts';
-import type { JobStore } from '../store/store.ts';
+import { claimIdleCancel } from '../store/lifecycle/idle-cancels.ts';
+import type { JobStore } from '../store/access/store.ts';
 
 /** Leaves a job whose task this worker lacks to the others, which have its receivers. */
 export async function signalIdleCancels(

@@ -3,9 +3,9 @@
  * with the same unique key. Its callers and follow-up tasks receive that job's outcome.
  */
 import type { Backend } from '../../../backend/backend.ts';
-import { closeJob, STATUS_OF_STATE } from '../store/ending.ts';
-import { recordOf } from '../store/record.ts';
-import { nowIso, type JobStore } from '../store/store.ts';
+import { closeJob, STATUS_OF_STATE } from '../store/lifecycle/ending.ts';
+import { recordOf } from '../store/format/record.ts';
+import { nowIso, type JobStore } from '../store/access/store.ts';
 import type { Logger } from '../../../log.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { FollowUps } from '../../../worker/canvas/follow-ups.ts';

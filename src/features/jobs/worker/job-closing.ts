@@ -3,13 +3,13 @@
  * message is delivered again, and the next worker makes the remaining ones.
  */
 import type { Backend } from '../../../backend/backend.ts';
-import { continuedJobs, ownerOf } from '../store/resume-links.ts';
-import { closeJob } from '../store/ending.ts';
-import type { KnownJob } from '../store/known-job.ts';
-import type { JobEnding } from '../store/transitions.ts';
+import { continuedJobs, ownerOf } from '../store/resumes/resume-links.ts';
+import { closeJob } from '../store/lifecycle/ending.ts';
+import type { KnownJob } from '../store/access/known-job.ts';
+import type { JobEnding } from '../store/access/transitions.ts';
 import { resumedIds } from '../../../protocol/job-message.ts';
-import type { JobStatus } from '../store/status.ts';
-import { nowIso, type JobStore } from '../store/store.ts';
+import type { JobStatus } from '../store/format/status.ts';
+import { nowIso, type JobStore } from '../store/access/store.ts';
 import type { Logger } from '../../../log.ts';
 import { storedException } from '../../../protocol/exceptions.ts';
 import type { ResultRecord, TaskMeta } from '../../../protocol/result-meta.ts';

@@ -1,12 +1,12 @@
-/** Applies the rule of ../store/expiry.ts to a worker's requests. */
+/** Applies the rule of ../store/lifecycle/expiry.ts to a worker's requests. */
 import { LONG_EXPIRED } from '../../../broker/places/reschedule.ts';
 import { TaskRevokedError } from '../../../errors.ts';
 import { toWireException } from '../../../protocol/exceptions.ts';
 import { REVOKED } from '../../../protocol/states.ts';
 import type { Request } from '../../../worker/request/request.ts';
-import type { MessageRecord } from '../store/record.ts';
-import { nowIso, type JobStore, type StoredJob } from '../store/store.ts';
-import { canExpire, endExpired, isPastExpiry } from '../store/expiry.ts';
+import type { MessageRecord } from '../store/format/record.ts';
+import { nowIso, type JobStore, type StoredJob } from '../store/access/store.ts';
+import { canExpire, endExpired, isPastExpiry } from '../store/lifecycle/expiry.ts';
 import { isLaterAttempt } from '../../../protocol/origin.ts';
 import type { JobClosingPorts } from './job-closing.ts';
 import { untilWritten } from './until-written.ts';

@@ -2,8 +2,8 @@
  * Removes expired jobs from the job index, for deployments without a job manager. Only one worker prunes per interval.
  */
 import type { Backend } from '../../../backend/backend.ts';
-import { pruneIndex } from '../store/pruning.ts';
-import type { JobStore } from '../store/store.ts';
+import { pruneIndex } from '../store/lifecycle/pruning.ts';
+import type { JobStore } from '../store/access/store.ts';
 import type { Logger } from '../../../log.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 

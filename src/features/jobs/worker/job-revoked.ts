@@ -6,11 +6,11 @@
  */
 import { LONG_EXPIRED } from '../../../broker/places/reschedule.ts';
 import { predecessors } from '../../continuation/worker/continuation.ts';
-import { writeCheckpoint } from '../store/checkpoint-format.ts';
+import { writeCheckpoint } from '../store/format/checkpoint-format.ts';
 import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
-import { isCancelled } from '../store/meta.ts';
-import type { MessageRecord } from '../store/record.ts';
-import type { JobStore } from '../store/store.ts';
+import { isCancelled } from '../store/format/meta.ts';
+import type { MessageRecord } from '../store/format/record.ts';
+import type { JobStore } from '../store/access/store.ts';
 import type { DiscardReason } from '../../../worker/request/end.ts';
 import type { Request } from '../../../worker/request/request.ts';
 

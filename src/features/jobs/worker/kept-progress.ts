@@ -7,9 +7,9 @@ import type { Parts } from '../../../worker/parts.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import { predecessors } from '../../continuation/worker/continuation.ts';
-import { callOf, inheritedCall, readCall } from '../store/call.ts';
-import { jobKeys } from '../store/keys.ts';
-import { Progress } from '../store/call-progress.ts';
+import { callOf, inheritedCall, readCall } from '../store/format/call.ts';
+import { jobKeys } from '../store/format/keys.ts';
+import { Progress } from '../store/journal/call-progress.ts';
 import { markRetry } from './retry-marks.ts';
 
 type Ports = Pick<Parts, 'backend' | 'config' | 'logger'>;

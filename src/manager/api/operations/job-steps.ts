@@ -1,6 +1,6 @@
 /** The routes that lead from a job to its parent and children, and those that show what one of its steps has stored. */
 import { z } from 'zod';
-import { readChildFailure, readStepResult } from '../../../features/jobs/store/step-outcomes.ts';
+import { readChildFailure, readStepResult } from '../../../features/jobs/store/journal/step-outcomes.ts';
 import { FAILURE, REVOKED } from '../../../protocol/states.ts';
 import { maskedText, STARS } from '../../../util/values/masked-text.ts';
 import { isSecretLabel, type SecretNames } from '../../../util/values/secret-names.ts';

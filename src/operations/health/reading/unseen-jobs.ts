@@ -1,5 +1,5 @@
 /** Finds the jobs that are still pending in this manager's result backend, although a worker has reported their end. */
-import type { JobStore } from '../../../features/jobs/store/store.ts';
+import type { JobStore } from '../../../features/jobs/store/access/store.ts';
 import type { Past } from '../../base/past.ts';
 import type { UnseenJob } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';

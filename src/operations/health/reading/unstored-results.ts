@@ -1,8 +1,8 @@
 /** Finds the calls that have ended without storing a result, although a suspended task waits for it. */
 import type { Backend } from '../../../backend/backend.ts';
 import type { TaskRecord } from '../../../features/history/record.ts';
-import { openCalls } from '../../../features/jobs/store/children.ts';
-import type { JobStore } from '../../../features/jobs/store/store.ts';
+import { openCalls } from '../../../features/jobs/store/access/children.ts';
+import type { JobStore } from '../../../features/jobs/store/access/store.ts';
 import { READY_STATES } from '../../../protocol/states.ts';
 import type { OperationsPorts } from '../../base/ports.ts';
 import { isDeadEnd, lacksOutcome } from '../../workflow/dead-end.ts';

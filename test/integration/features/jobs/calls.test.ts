@@ -1,7 +1,7 @@
 /** Progress belongs to one call, also if other calls have its task id, and outlasts the waits of that call. */
 import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { join } from 'node:path';
-import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, JobManager } from '../../../../src/index.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';

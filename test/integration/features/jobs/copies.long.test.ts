@@ -1,7 +1,7 @@
 /** A second message with the id and the call of an unfinished job does not run beside it, and no other message is lost. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
-import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, chain, Ignore, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { unwrapEntry } from '../../../../src/protocol/redelivery.ts';
 import { TestCluster } from '../../../support/cluster.ts';

@@ -1,6 +1,6 @@
 /** A job that has replaced itself goes on with its current call. Only a restart takes the first one. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';

@@ -3,11 +3,17 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, expect, test } from '@jest/globals';
 import type { Worker } from '../../../../src/app/worker.ts';
 import { PROGRESS, STORE } from '../../../../src/backend/redis/scripts.ts';
-import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/keys.ts';
-import { CREATE, SET_FIELDS, SHELVE } from '../../../../src/features/jobs/store/scripts.ts';
-import { JOB_STATUSES } from '../../../../src/features/jobs/store/status.ts';
-import { JobStore } from '../../../../src/features/jobs/store/store.ts';
-import { END, REGISTER, SET_META, SNAPSHOT, START } from '../../../../src/features/jobs/store/transition-scripts.ts';
+import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
+import { CREATE, SET_FIELDS, SHELVE } from '../../../../src/features/jobs/store/access/scripts.ts';
+import { JOB_STATUSES } from '../../../../src/features/jobs/store/format/status.ts';
+import { JobStore } from '../../../../src/features/jobs/store/access/store.ts';
+import {
+  END,
+  REGISTER,
+  SET_META,
+  SNAPSHOT,
+  START,
+} from '../../../../src/features/jobs/store/access/transition-scripts.ts';
 import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { markRedelivered } from '../../../../src/protocol/redelivery.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import type { Worker } from '../../../../src/app/worker.ts';
 import { LONG_EXPIRED } from '../../../../src/broker/places/reschedule.ts';
-import { jobKeys } from '../../../../src/features/jobs/store/keys.ts';
+import { jobKeys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac } from '../../../../src/index.ts';
 import { setHeader } from '../../../../src/protocol/set-header.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';

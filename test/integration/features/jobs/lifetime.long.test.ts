@@ -7,8 +7,8 @@ import { Celeriac, chord, group, Ignore, JobManager } from '../../../../src/inde
 import { brokerSettings } from '../../../../src/broker/base/settings.ts';
 import { createdAtMs } from '../../../../src/broker/places/members.ts';
 import { Places } from '../../../../src/broker/places/places.ts';
-import { jobKeysAt } from '../../../../src/features/jobs/store/keys.ts';
-import { JobStore } from '../../../../src/features/jobs/store/store.ts';
+import { jobKeysAt } from '../../../../src/features/jobs/store/format/keys.ts';
+import { JobStore } from '../../../../src/features/jobs/store/access/store.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
 import { TestCluster } from '../../../support/cluster.ts';

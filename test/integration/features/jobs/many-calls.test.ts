@@ -2,7 +2,7 @@
 import { beforeEach, expect, jest, test } from '@jest/globals';
 import type { Backend } from '../../../../src/backend/backend.ts';
 import { CallWatcher } from '../../../../src/features/jobs/worker/call-watcher.ts';
-import { endedAmong } from '../../../../src/features/jobs/store/ended-calls.ts';
+import { endedAmong } from '../../../../src/features/jobs/store/journal/ended-calls.ts';
 import { Celeriac } from '../../../../src/index.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 

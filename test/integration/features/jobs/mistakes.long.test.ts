@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { Celeriac, signals, type JobManager, type TaskContext } from '../../../../src/index.ts';
-import { claimIdleCancel, markIdleCancel } from '../../../../src/features/jobs/store/idle-cancels.ts';
+import { claimIdleCancel, markIdleCancel } from '../../../../src/features/jobs/store/lifecycle/idle-cancels.ts';
 import { readBlockedCalls } from '../../../../src/operations/health/reading/blocked-calls.ts';
 import { fleetPortsOf } from '../../../../src/operations/health/reading/ports.ts';
 import { runTask } from '../../../../src/testing/run-task.ts';

@@ -1,7 +1,7 @@
 /** If Redis refuses the keys of a job or its progress, the task goes on, and the log says what is missing. */
 import { beforeEach, expect, test } from '@jest/globals';
 import type { Settings } from '../../../../src/config/config.ts';
-import { STANDARD_KEYS } from '../../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, JobManager } from '../../../../src/index.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';

@@ -1,6 +1,6 @@
 /** What Celery's revoke does to a job. Without `terminate`, it may be the pause of an older Python job manager. */
 import { describe, expect, test } from '@jest/globals';
-import { STANDARD_KEYS } from '../../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, chain, chord, JobManager } from '../../../../src/index.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';

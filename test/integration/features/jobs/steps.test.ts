@@ -10,8 +10,8 @@ import { tempFolder } from '../../../support/cleanup.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
 import { until } from '../../../support/until.ts';
-import { STANDARD_KEYS as keys, jobKeys } from '../../../../src/features/jobs/store/keys.ts';
-import { JobStore, nowIso } from '../../../../src/features/jobs/store/store.ts';
+import { STANDARD_KEYS as keys, jobKeys } from '../../../../src/features/jobs/store/format/keys.ts';
+import { JobStore, nowIso } from '../../../../src/features/jobs/store/access/store.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 
 const server = useRedis();

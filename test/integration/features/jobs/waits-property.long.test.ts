@@ -6,7 +6,7 @@
 import { expect, test } from '@jest/globals';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { STANDARD_KEYS } from '../../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, JobConflictError, JobManager, type Job } from '../../../../src/index.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';

@@ -14,7 +14,7 @@ import {
   type TaskContext,
 } from '../../../../src/index.ts';
 import { SUSPEND } from '../../../../src/broker/holding/scripts.ts';
-import { WAIT } from '../../../../src/features/jobs/store/scripts.ts';
+import { WAIT } from '../../../../src/features/jobs/store/access/scripts.ts';
 import { runTask } from '../../../../src/testing/run-task.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';

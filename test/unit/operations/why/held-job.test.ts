@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { Found } from '../../../../src/broker/places/place.ts';
-import { VERSION_FIELD } from '../../../../src/features/jobs/store/journal-fields.ts';
+import { VERSION_FIELD } from '../../../../src/features/jobs/store/format/journal-fields.ts';
 import { Celeriac } from '../../../../src/index.ts';
 import type { Fleet } from '../../../../src/operations/base/fleet.ts';
 import type { OperationsPorts } from '../../../../src/operations/base/ports.ts';

@@ -1,13 +1,13 @@
 /**
  * A checkpoint stores the progress of a long task, so that its next run or a resumed job can continue from there. The
- * key and format match those of existing Python job managers (features/jobs/store/checkpoint-format.ts).
+ * key and format match those of existing Python job managers (features/jobs/store/format/checkpoint-format.ts).
  * A plain task keeps it for 24 hours by default, and a job for as long as it can go on.
  */
 import { type KeyValue } from '../../../../backend/key-value.ts';
 import { ANY_CALL } from '../../../../backend/progress.ts';
-import { readCheckpoint, writeCheckpoint } from '../../store/checkpoint-format.ts';
-import { STANDARD_KEYS, type JobKeys } from '../../store/keys.ts';
-import { Progress } from '../../store/call-progress.ts';
+import { readCheckpoint, writeCheckpoint } from '../../store/format/checkpoint-format.ts';
+import { STANDARD_KEYS, type JobKeys } from '../../store/format/keys.ts';
+import { Progress } from '../../store/journal/call-progress.ts';
 
 export interface CheckpointOptions {
   /** The checkpoint's key and its time to live after the last save. @defaultValue `checkpoint:<id>`, one day */

@@ -2,9 +2,9 @@
  * Writes the changes that a run makes to its journal within one batch (batch.ts) in one call, and so atomically. Redis refuses a write
  * once a later run has written, because a write that was stuck in the network would replace results that are in use.
  */
-import { writeCheckpoint } from '../../store/checkpoint-format.ts';
-import type { Progress, WriteOptions } from '../../store/call-progress.ts';
-import { RUN_FIELD, STEP_PREFIX } from '../../store/journal-fields.ts';
+import { writeCheckpoint } from '../../store/format/checkpoint-format.ts';
+import type { Progress, WriteOptions } from '../../store/journal/call-progress.ts';
+import { RUN_FIELD, STEP_PREFIX } from '../../store/format/journal-fields.ts';
 import type { PauseSigns } from './pause-signs.ts';
 
 export interface JournalPorts {

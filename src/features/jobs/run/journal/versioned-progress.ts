@@ -4,9 +4,9 @@
  */
 import type { StoredProgress } from '../../../../backend/progress.ts';
 import { merged } from '../../../../util/values/objects.ts';
-import { Progress, type ProgressPorts, type WriteOptions } from '../../store/call-progress.ts';
-import { isEmptyCheckpoint } from '../../store/checkpoint-format.ts';
-import { STEP_COUNT, VERSION_FIELD } from '../../store/journal-fields.ts';
+import { Progress, type ProgressPorts, type WriteOptions } from '../../store/journal/call-progress.ts';
+import { isEmptyCheckpoint } from '../../store/format/checkpoint-format.ts';
+import { STEP_COUNT, VERSION_FIELD } from '../../store/format/journal-fields.ts';
 
 export class VersionedProgress extends Progress {
   readonly #option: number | undefined;

@@ -2,7 +2,7 @@
  * Orders sleeps and values by their times, and not by when a run notices them. A value that came in time then beats its
  * deadline, and a late one loses. A wait's note gets its order here, before the step ends.
  */
-import type { OpenWaitNote } from '../../store/journal-fields.ts';
+import type { OpenWaitNote } from '../../store/format/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { Activity } from '../tree/activity.ts';
 import type { Turns } from './turns.ts';

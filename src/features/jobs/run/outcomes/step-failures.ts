@@ -8,7 +8,7 @@ import { warnOnce } from '../../../../protocol/values/emptied.ts';
 import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import type { ResolvedTaskOptions } from '../../../../tasks/options/table.ts';
 import type { TaskRequest } from '../../../../tasks/outcome/request.ts';
-import type { Attempt, Place, StepFailure } from '../../store/journal-fields.ts';
+import type { Attempt, Place, StepFailure } from '../../store/format/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
 import { restoreError, storeError, type ErrorClass } from './stored-error.ts';
 import { causesOf, timeoutOf } from './timeouts.ts';

@@ -8,7 +8,7 @@
 import { TimeoutError } from '../../../../errors.ts';
 import { readSafely } from '../../../../tasks/outcome/failure.ts';
 import { isReject, isRetry } from '../../../../tasks/outcome/predicates.ts';
-import { startOf, type StepFailure, type StepRecord } from '../../store/journal-fields.ts';
+import { startOf, type StepFailure, type StepRecord } from '../../store/format/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
 
 const TIMED_OUT = '" has timed out while it waited for a value';

@@ -1,7 +1,7 @@
 /** Derives the record that shows a step with its job. */
 import { isInterruption } from '../../../../protocol/origin.ts';
 import { describeReason, isPause, isRetry } from '../../../../tasks/outcome/predicates.ts';
-import type { OpenWaitNote, StepRecord } from '../../store/journal-fields.ts';
+import type { OpenWaitNote, StepRecord } from '../../store/format/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
 import { maskedErrorText, type ErrorOwner } from '../outcomes/stored-error.ts';
 import type { Activity } from '../tree/activity.ts';

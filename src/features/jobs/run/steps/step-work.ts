@@ -7,7 +7,7 @@ import { BackendError, IllegalStateError } from '../../../../errors.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { describe } from '../../../../tasks/options/row.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
-import { checkValueName } from '../../store/job-values.ts';
+import { checkValueName } from '../../store/lifecycle/job-values.ts';
 import { encodeResult } from '../outcomes/step-result.ts';
 import type { CallStep } from '../waits/child-calls.ts';
 import type { ValueWait } from '../waits/value-wait.ts';

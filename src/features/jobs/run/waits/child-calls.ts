@@ -18,8 +18,8 @@ import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts'
 import { headerConfigOf } from '../../../../tasks/context/passed-headers.ts';
 import { Chunker } from '../../../../util/async/chunker.ts';
 import { merged } from '../../../../util/values/objects.ts';
-import { hashOf } from '../../store/call.ts';
-import type { ChildCall, Place } from '../../store/journal-fields.ts';
+import { hashOf } from '../../store/format/call.ts';
+import type { ChildCall, Place } from '../../store/format/journal-fields.ts';
 import type { Activity } from '../tree/activity.ts';
 import { callOf, ChildSender } from './child-sender.ts';
 import type { Journal } from '../journal/journal.ts';

@@ -4,10 +4,10 @@
  */
 import type { CoreApp } from '../../../../client/app.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
-import type { Progress } from '../../store/call-progress.ts';
-import { writeCheckpoint } from '../../store/checkpoint-format.ts';
-import { IDLE_FIELD, STEP_COUNT } from '../../store/journal-fields.ts';
-import { suspendedMessagesOf } from '../../store/open-store.ts';
+import type { Progress } from '../../store/journal/call-progress.ts';
+import { writeCheckpoint } from '../../store/format/checkpoint-format.ts';
+import { IDLE_FIELD, STEP_COUNT } from '../../store/format/journal-fields.ts';
+import { suspendedMessagesOf } from '../../store/access/open-store.ts';
 
 /** Never rejects. This is the only write of a run that has ended. */
 export async function reportLateHandler(task: TaskContext, progress: Progress, idleMs: number): Promise<void> {

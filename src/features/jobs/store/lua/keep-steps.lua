@@ -1,5 +1,5 @@
 -- Copies the latest steps and the start version of a completed job from its journal to its record, in the form that
--- ../kept-steps.ts reads. `prefix` is that of the call's fields in the journal.
+-- ../journal/kept-steps.ts reads. `prefix` is that of the call's fields in the journal.
 local MAX_KEPT_STEPS = 100
 
 local function keep_steps(record, journal, prefix)

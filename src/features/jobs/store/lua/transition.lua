@@ -1,4 +1,4 @@
--- The common part of the scripts that change a job's state (../transitions.ts). The caller derives the new meta from
+-- The common part of the scripts that change a job's state (../access/transitions.ts). The caller derives the new meta from
 -- the ones that it knows. If those are outdated, the script writes nothing, and returns the job's snapshot.
 --
 -- KEYS   1 meta, 2 legacy meta, 3 pause flag, 4 record, 5 the prefix of the index

@@ -1,6 +1,6 @@
 /** Which states a run stores after a wait. */
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { STANDARD_KEYS as keys } from '../../../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS as keys } from '../../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac } from '../../../../../src/index.ts';
 import type { TaskContext } from '../../../../../src/tasks/context/context.ts';
 import { isSuspension } from '../../../../../src/tasks/outcome/predicates.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { MemoryKeyValue } from '../../../../../src/backend/key-value.ts';
-import { Progress } from '../../../../../src/features/jobs/store/call-progress.ts';
-import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/keys.ts';
+import { Progress } from '../../../../../src/features/jobs/store/journal/call-progress.ts';
+import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/format/keys.ts';
 
 test('a write does not overtake one that still waits for its call', async () => {
   const values = new MemoryKeyValue();

@@ -1,7 +1,7 @@
 /** A job's worker counts as dead if it is not a live member. A worker that has only just joined does not. */
 import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../../src/broker/base/keys.ts';
-import { Members } from '../../../../../src/features/jobs/store/members.ts';
+import { Members } from '../../../../../src/features/jobs/store/access/members.ts';
 import type { RedisPort } from '../../../../../src/redis/base/port.ts';
 
 function open(): { readonly members: Members; readonly leases: Map<string, number>; readonly reads: () => number } {

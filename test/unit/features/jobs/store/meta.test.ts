@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { mergeMeta } from '../../../../../src/features/jobs/store/meta.ts';
+import { mergeMeta } from '../../../../../src/features/jobs/store/format/meta.ts';
 
 test.each([
   [42, '42'],

@@ -1,6 +1,10 @@
 import { expect, test } from '@jest/globals';
-import { mergeArguments, namedJob, withoutContinuation } from '../../../../../src/features/jobs/store/resume-links.ts';
-import type { MessageRecord } from '../../../../../src/features/jobs/store/record.ts';
+import {
+  mergeArguments,
+  namedJob,
+  withoutContinuation,
+} from '../../../../../src/features/jobs/store/resumes/resume-links.ts';
+import type { MessageRecord } from '../../../../../src/features/jobs/store/format/record.ts';
 
 const names = ['name', 'count', 'pace', 'versionId'];
 

@@ -1,6 +1,6 @@
 /** How a job's status is derived from its stored state. */
 import { describe, expect, test } from '@jest/globals';
-import { JOB_STATUSES, statusOf, type JobFacts } from '../../../../../src/features/jobs/store/status.ts';
+import { JOB_STATUSES, statusOf, type JobFacts } from '../../../../../src/features/jobs/store/format/status.ts';
 
 const facts = (changes: Partial<JobFacts> = {}): JobFacts => ({
   isKnown: true,

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { BrokerConnectionError, RedisReplyError } from '../../../../../src/errors.ts';
-import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/keys.ts';
-import { JobStore } from '../../../../../src/features/jobs/store/store.ts';
+import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/format/keys.ts';
+import { JobStore } from '../../../../../src/features/jobs/store/access/store.ts';
 import type { RedisPort } from '../../../../../src/redis/base/port.ts';
 
 const storeThat = (commandBuffers: () => Promise<unknown>): JobStore =>

@@ -1,8 +1,8 @@
 import { expect, test } from '@jest/globals';
 import { RedisReplyError } from '../../../../../src/errors.ts';
-import type { StoredJob } from '../../../../../src/features/jobs/store/store.ts';
-import { NEW_JOB } from '../../../../../src/features/jobs/store/known-job.ts';
-import type { JobStart, StartResult } from '../../../../../src/features/jobs/store/transitions.ts';
+import type { StoredJob } from '../../../../../src/features/jobs/store/access/store.ts';
+import { NEW_JOB } from '../../../../../src/features/jobs/store/access/known-job.ts';
+import type { JobStart, StartResult } from '../../../../../src/features/jobs/store/access/transitions.ts';
 import { JobGate, type JobGatePorts } from '../../../../../src/features/jobs/worker/job-gate.ts';
 import { JobRuns } from '../../../../../src/features/jobs/worker/job-runs.ts';
 import { keepingLogger } from '../../../../support/quiet-logger.ts';

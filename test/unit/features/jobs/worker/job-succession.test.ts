@@ -1,10 +1,10 @@
 import { expect, test } from '@jest/globals';
-import type { Members } from '../../../../../src/features/jobs/store/members.ts';
-import { mergeMeta, type JobMeta } from '../../../../../src/features/jobs/store/meta.ts';
-import type { JobRecord, MessageRecord } from '../../../../../src/features/jobs/store/record.ts';
-import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/keys.ts';
-import type { Candidate } from '../../../../../src/features/jobs/store/scripts.ts';
-import type { StoredJob } from '../../../../../src/features/jobs/store/store.ts';
+import type { Members } from '../../../../../src/features/jobs/store/access/members.ts';
+import { mergeMeta, type JobMeta } from '../../../../../src/features/jobs/store/format/meta.ts';
+import type { JobRecord, MessageRecord } from '../../../../../src/features/jobs/store/format/record.ts';
+import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/format/keys.ts';
+import type { Candidate } from '../../../../../src/features/jobs/store/access/scripts.ts';
+import type { StoredJob } from '../../../../../src/features/jobs/store/access/store.ts';
 import { JobSuccession, type JobSuccessionPorts } from '../../../../../src/features/jobs/worker/job-succession.ts';
 import { keepingLogger } from '../../../../support/quiet-logger.ts';
 import { makeRequest } from '../../../worker/requests.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { MemoryKeyValue } from '../../../../../../src/backend/key-value.ts';
 import { DecodeError, EncodeError } from '../../../../../../src/errors.ts';
-import { readCheckpoint } from '../../../../../../src/features/jobs/store/checkpoint-format.ts';
+import { readCheckpoint } from '../../../../../../src/features/jobs/store/format/checkpoint-format.ts';
 import { Checkpoint } from '../../../../../../src/features/jobs/run/journal/checkpoint.ts';
 
 describe('a checkpoint', () => {

@@ -6,7 +6,7 @@ import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Writable } from 'node:stream';
 import superagent from 'superagent';
-import { STANDARD_KEYS as keys } from '../../../../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS as keys } from '../../../../../../src/features/jobs/store/format/keys.ts';
 import { createLogger } from '../../../../../../src/log.ts';
 import type { TaskLogger } from '../../../../../../src/tasks/outcome/task-logger.ts';
 import { onCleanup } from '../../../../../support/cleanup.ts';

@@ -1,7 +1,7 @@
 /** A job's past stays as it was: its timeouts, the winners of its races, and the attempts of its steps. */
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
-import { STANDARD_KEYS as keys } from '../../../../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS as keys } from '../../../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, Reject, TimeoutError, type StepOptions } from '../../../../../../src/index.ts';
 import type { TaskContext } from '../../../../../../src/tasks/context/context.ts';
 import { isRetry, isSuspension } from '../../../../../../src/tasks/outcome/predicates.ts';

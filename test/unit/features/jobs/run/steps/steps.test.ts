@@ -2,7 +2,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { setImmediate } from 'node:timers/promises';
 import { Celeriac, inBatches, Pause } from '../../../../../../src/index.ts';
-import { STANDARD_KEYS as keys } from '../../../../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS as keys } from '../../../../../../src/features/jobs/store/format/keys.ts';
 import type { TaskContext } from '../../../../../../src/tasks/context/context.ts';
 import { runTask } from '../../../../../../src/testing/run-task.ts';
 import { until } from '../../../../../support/until.ts';

@@ -1,7 +1,7 @@
 /** Handlers that catch what they should not, and steps that start again. */
 import { describe, expect, test } from '@jest/globals';
 import { setImmediate } from 'node:timers/promises';
-import { STANDARD_KEYS as keys } from '../../../../../../src/features/jobs/store/keys.ts';
+import { STANDARD_KEYS as keys } from '../../../../../../src/features/jobs/store/format/keys.ts';
 import { Pause, Retry, SoftTimeLimitExceeded, WorkerShutdownError } from '../../../../../../src/index.ts';
 import type { TaskContext } from '../../../../../../src/tasks/context/context.ts';
 import { fail, newJob, upTo } from '../runs.ts';

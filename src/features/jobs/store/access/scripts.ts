@@ -1,0 +1,265 @@
+/**
+ * Typed wrappers for the Lua scripts of jobs. Each script is documented in its `.lua` file. All keys are in the result
+ * backend.
+ */
+import type { RedisArgument } from '../../../../redis/base/port.ts';
+import * as reply from '../../../../redis/scripting/reply.ts';
+import { defineScript } from '../../../../redis/scripting/script.ts';
+import { STEP_COUNT } from '../format/journal-fields.ts';
+import { ttlAfter, type JobKeys } from '../format/keys.ts';
+import { RECORD_FIELDS } from '../format/record.ts';
+import type { JobStatus } from '../format/status.ts';
+
+/**
+ * Result of storing a paused job's message until it is resumed. `shelved`: stored. `copy`: the job was already resumed
+ * under another id. `runs on`: the pause request was canceled in the meantime.
+ */
+export type ShelveResult = 'shelved' | 'copy' | 'runs on' | 'cancelled';
+
+/** Size limits for one read, in bytes. 0 means no limit. */
+export interface ReadLimits {
+  /**
+   * Maximum size of the additional string key (such as the task's result) that the caller reads with each job. If its
+   * value is larger, only the first bytes are returned.
+   */
+  readonly maxExtraBytes: number;
+  readonly total: number;
+}
+
+const optionalBytes = reply.optional(reply.bytes);
+
+export const READ = defineScript({
+  file: 'features/jobs/store/lua/job-read.lua',
+  call: (keys: JobKeys, ids: readonly string[], extraKey: (id: string) => string, limits: ReadLimits) => ({
+    keys: ids.flatMap((id) => [keys.meta(id), keys.legacyMeta(id), keys.pause(id), keys.record(id), extraKey(id)]),
+    args: [limits.maxExtraBytes, limits.total, ...RECORD_FIELDS],
+  }),
+  binary: true,
+  reply: reply.rows({
+    strings: reply.record({
+      meta: optionalBytes,
+      legacyMeta: optionalBytes,
+      flag: reply.optional(reply.text),
+      further: optionalBytes,
+      furtherBytes: reply.optional(reply.integer),
+    }),
+    /** The values of RECORD_FIELDS, or Redis' error message. */
+    record: (found) => (Array.isArray(found) ? reply.list(reply.optional(reply.text))(found) : reply.text(found)),
+  }),
+});
+
+/** Creates a job. Returns false if the job already exists. */
+export const CREATE = defineScript({
+  file: 'features/jobs/store/lua/job-create.lua',
+  call: (keys: JobKeys, entry: IndexEntry, meta: string, seconds: number, fields: readonly RedisArgument[]) => ({
+    keys: [keys.meta(entry.id), keys.record(entry.id), keys.indexPrefix],
+    args: [meta, seconds, ...indexArguments(entry), ...fields],
+  }),
+  reply: reply.flag,
+});
+
+export const SET_FIELDS = defineScript({
+  file: 'features/jobs/store/lua/job-set-fields.lua',
+  call: (keys: JobKeys, id: string, fields: readonly string[]) => ({
+    keys: [keys.record(id)],
+    args: [keys.settings.metaSeconds, ...fields],
+  }),
+  reply: reply.ignored,
+});
+
+export const EXTEND_TTL = defineScript({
+  file: 'features/jobs/store/lua/job-extend-ttl.lua',
+  call: (keys: JobKeys, id: string, timeMs: number) => ({
+    keys: [keys.checkpoint(id), keys.results(id), keys.meta(id), keys.record(id), keys.pause(id), keys.log(id)],
+    args: [ttlAfter(timeMs, keys.settings.metaSeconds), ttlAfter(timeMs, keys.settings.checkpointSeconds)],
+  }),
+  reply: reply.ignored,
+});
+
+export interface WaitRequest {
+  /** The `WaitingRecord` as JSON. */
+  readonly text: string;
+  /** The worker process whose run has ended, or '' if no run has. */
+  readonly instance: string;
+  /** When the job's message is due, in Unix milliseconds. */
+  readonly dueMs: number;
+  readonly state: { readonly key: string; readonly seconds: number };
+}
+
+export const WAIT = defineScript({
+  file: 'features/jobs/store/lua/job-wait.lua',
+  call: (keys: JobKeys, id: string, { text, instance, dueMs, state }: WaitRequest) => ({
+    keys: [
+      keys.record(id),
+      keys.checkpoint(id),
+      keys.results(id),
+      state.key,
+      keys.indexPrefix,
+      keys.meta(id),
+      keys.pause(id),
+      keys.log(id),
+    ],
+    args: [
+      text,
+      instance,
+      ...[keys.settings.metaSeconds, keys.settings.checkpointSeconds, state.seconds].map((seconds) =>
+        ttlAfter(dueMs, seconds),
+      ),
+      id,
+    ],
+  }),
+  reply: reply.ignored,
+});
+
+export const SHELVE = defineScript({
+  file: 'features/jobs/store/lua/job-shelve.lua',
+  call: (keys: JobKeys, id: string, job: Readonly<Record<'time' | 'message' | 'checkpoint', string>>) => ({
+    keys: [keys.record(id), keys.pause(id), keys.checkpoint(id), keys.meta(id), keys.results(id), keys.indexPrefix],
+    args: [job.time, job.message, job.checkpoint, id, STEP_COUNT],
+  }),
+  reply: reply.text as reply.Reader<ShelveResult>,
+});
+
+/** A new job that the caller proposes for resuming an old job. If several callers propose one, the first wins. */
+export interface Candidate {
+  readonly id: string;
+  /** Id of the worker process that was running the old job when the caller read it, or null if there was none. */
+  readonly seenInstance: string | null;
+  /**
+   * True if the new job gets a copy of the old job's checkpoint and item results, false if it starts from the
+   * beginning.
+   */
+  readonly takesProgress: boolean;
+  /** True if the new job's message has already been sent. */
+  readonly isSent: boolean;
+}
+
+export const NAME_SUCCESSOR = defineScript({
+  file: 'features/jobs/store/lua/job-name-successor.lua',
+  call: (keys: JobKeys, oldId: string, { id, seenInstance, takesProgress, isSent }: Candidate) => ({
+    keys: [
+      ...[keys.record(oldId), keys.pause(oldId), keys.meta(oldId), keys.indexPrefix],
+      ...(takesProgress ? [keys.checkpoint(oldId), keys.results(oldId), keys.checkpoint(id), keys.results(id)] : []),
+    ],
+    args: [id, seenInstance ?? '', oldId, isSent ? '1' : ''],
+  }),
+  reply: reply.record({ id: reply.text, isSent: (sent) => reply.text(sent) === '1' }),
+});
+
+export const NAME_RERUN = defineScript({
+  file: 'features/jobs/store/lua/job-name-rerun.lua',
+  call: (keys: JobKeys, oldId: string, id: string, previous: string | null) => ({
+    keys: [keys.record(oldId)],
+    args: [id, previous ?? '', keys.settings.metaSeconds],
+  }),
+  reply: reply.text,
+});
+
+export const PAUSE = defineScript({
+  file: 'features/jobs/store/lua/job-pause.lua',
+  call: (keys: JobKeys, id: string, emptyCheckpoint: string) => ({
+    keys: [keys.record(id), keys.pause(id), keys.checkpoint(id), keys.meta(id), keys.results(id), keys.indexPrefix],
+    args: [keys.settings.pauseSeconds, emptyCheckpoint, keys.settings.checkpointSeconds, id],
+  }),
+  reply: reply.ignored,
+});
+
+/**
+ * Cancels a pause request. Returns false if it is too late: the job has already stopped and stored its message, or has
+ * been resumed as a new job.
+ */
+export const UNPAUSE = defineScript({
+  file: 'features/jobs/store/lua/job-unpause.lua',
+  call: (keys: JobKeys, id: string) => ({
+    keys: [keys.record(id), keys.pause(id)],
+    args: [keys.settings.metaSeconds],
+  }),
+  reply: reply.flag,
+});
+
+/** The attributes by which a job is indexed. */
+export interface IndexEntry {
+  readonly id: string;
+  readonly createdMs: number;
+  readonly status: JobStatus;
+  readonly jobType: string | null;
+  readonly userId: string | null;
+  readonly taskName: string | null;
+  /** True if the job was canceled, but its worker has not yet recorded that it stopped. @defaultValue false */
+  readonly isStopping?: boolean;
+}
+
+/** Returns the arguments of lua/index-job.lua. */
+export function indexArguments(entry: IndexEntry): RedisArgument[] {
+  const { id, createdMs, status, jobType, userId, taskName, isStopping } = entry;
+  return [id, createdMs, status, jobType ?? '', userId ?? '', taskName ?? '', isStopping === true ? '1' : ''];
+}
+
+export const INDEX = defineScript({
+  file: 'features/jobs/store/lua/job-index.lua',
+  call: (keys: JobKeys, entries: readonly IndexEntry[]) => ({
+    keys: [keys.indexPrefix],
+    args: entries.flatMap(indexArguments),
+  }),
+  reply: reply.ignored,
+});
+
+export interface IndexCursor {
+  readonly id: string;
+  /** The job's creation time in Unix milliseconds, as Redis returned it. */
+  readonly score: string;
+}
+
+export interface IndexWalk {
+  /** The page starts after this cursor. If the cursor has no id, the page starts below its score. */
+  readonly after: IndexCursor;
+  /** Earliest creation time to include, in Unix milliseconds. @defaultValue no limit */
+  readonly minScore?: number;
+  readonly pageSize: number;
+  /** Maximum number of ids to examine. This bounds the time for which the script blocks other Redis clients. */
+  readonly maxScanned: number;
+}
+
+const cursors = reply.rows<IndexCursor>({ id: reply.text, score: reply.text });
+
+export const PAGE = defineScript({
+  file: 'features/jobs/store/lua/job-page.lua',
+  call: (sets: readonly string[], { after, minScore, pageSize, maxScanned }: IndexWalk) => ({
+    keys: sets,
+    args: [after.score, after.id, minScore ?? '-inf', pageSize, maxScanned],
+  }),
+  reply: reply.record({ found: cursors, last: (last) => cursors(last)[0] ?? null }),
+});
+
+export const FORGET = defineScript({
+  file: 'features/jobs/store/lua/job-forget.lua',
+  call: (sets: readonly string[], ids: readonly string[]) => ({ keys: sets, args: ids }),
+  reply: reply.ignored,
+});
+
+export const READ_VALUES = defineScript({
+  file: 'features/jobs/store/lua/job-read-values.lua',
+  call: (keys: readonly string[]) => ({ keys }),
+  binary: true,
+  reply: reply.list(reply.record({ kind: reply.text, restMs: reply.integer, items: reply.list(reply.bytes) })),
+});
+
+export interface ImportedValue {
+  readonly key: string;
+  readonly kind: string;
+  readonly expiresAtMs: number | null;
+  readonly items: readonly RedisArgument[];
+}
+
+/** Writes the keys of an imported job. Returns false if any of the keys already exists. */
+export const WRITE_VALUES = defineScript({
+  file: 'features/jobs/store/lua/job-write-values.lua',
+  call: (keys: readonly string[], values: readonly ImportedValue[]) => ({
+    keys,
+    args: values.flatMap(({ key, kind, expiresAtMs, items }) => [
+      ...[keys.indexOf(key) + 1, kind, expiresAtMs ?? '', items.length],
+      ...items,
+    ]),
+  }),
+  reply: reply.flag,
+});

@@ -1,0 +1,238 @@
+/**
+ * Reads and writes the stored data of jobs. Writes never overwrite concurrent changes by a Python manager or another
+ * worker. These keys are the source of truth, and the job index is derived from them.
+ */
+import type { RedisPort } from '../../../../redis/base/port.ts';
+import { Outbox } from '../../../../redis/connection/outbox.ts';
+import { copyField, writeCopyNote, type CopyNote } from '../format/carrier.ts';
+import { writeCheckpoint } from '../format/checkpoint-format.ts';
+import { cancelCalls, openCalls, type Revoke } from './children.ts';
+import { JobIndex } from './job-index.ts';
+import { ttlAfter, type JobKeys } from '../format/keys.ts';
+import { nowIso, parseTimestamp, withoutExpiry, writeMeta } from '../format/meta.ts';
+import {
+  FIELD,
+  nullIfCorrupt,
+  packMessage,
+  readMessage,
+  unpackMessage,
+  writeMessage,
+  type MessageRecord,
+} from '../format/record.ts';
+import { EXTEND_TTL, NAME_RERUN, NAME_SUCCESSOR, SET_FIELDS, PAUSE, SHELVE, UNPAUSE, WAIT } from './scripts.ts';
+import type { Candidate, ReadLimits, ShelveResult, WaitRequest } from './scripts.ts';
+import { readJobs, type SizedJob, type StoredJob } from './stored-job.ts';
+import { SET_RUN_FIELDS } from './transition-scripts.ts';
+import { JobTransitions } from './transitions.ts';
+
+export { nowIso, parseTimestamp };
+export type { ShelveResult as Shelving, SizedJob, StoredJob };
+
+type RecordFields = Readonly<Partial<Record<keyof typeof FIELD, string>>>;
+
+/** Number of jobs to read per round trip. */
+const CHUNK = 200;
+
+export class JobStore {
+  readonly keys: JobKeys;
+  readonly redis: RedisPort;
+  readonly index: JobIndex;
+  readonly transitions: JobTransitions;
+  readonly #outbox: Outbox;
+  readonly #revoke: Revoke | undefined;
+
+  /** @param revoke - needed to cancel jobs */
+  constructor(redis: RedisPort, keys: JobKeys, revoke?: Revoke) {
+    this.#revoke = revoke;
+    this.redis = redis;
+    this.keys = keys;
+    this.index = new JobIndex(redis, keys);
+    this.#outbox = new Outbox(redis);
+    this.transitions = new JobTransitions(this.#outbox, keys);
+  }
+
+  /**
+   * Reads several jobs.
+   * @param extraKey - returns the name of an additional string key to read with each job
+   */
+  async read(ids: readonly string[], extraKey?: (id: string) => string): Promise<StoredJob[]> {
+    const jobs: StoredJob[] = [];
+    for (let from = 0; from < ids.length; from += CHUNK)
+      jobs.push(...(await readJobs(this, ids.slice(from, from + CHUNK), { extraKey })));
+    return jobs;
+  }
+
+  /** Like `read`, but stops when the size limit is reached. At least one job is always read. */
+  async readFirst(ids: readonly string[], extraKey: (id: string) => string, limits: ReadLimits): Promise<SizedJob[]> {
+    return ids.length === 0 ? [] : readJobs(this, ids.slice(0, CHUNK), { extraKey, limits });
+  }
+
+  async readOne(id: string): Promise<StoredJob> {
+    return (await readJobs(this, [id]))[0] as StoredJob;
+  }
+
+  /** Sets fields of the hash `celeriac:job:<id>`, and extends its TTL to at least `celeriac_job_meta_expires`. */
+  async setRecord(id: string, fields: RecordFields): Promise<void> {
+    const pairs = pairsOf(fields);
+    if (pairs.length === 0) return;
+    await SET_FIELDS.run(this.#outbox, this.keys, id, pairs);
+  }
+
+  /** Extends the TTL of a waiting job's keys, so that they expire only after the given time (Unix milliseconds). */
+  async extendTtl(id: string, timeMs: number): Promise<void> {
+    await EXTEND_TTL.run(this.redis, this.keys, id, timeMs);
+  }
+
+  /** Records that a started job waits for its next run, and makes its keys outlast that wait. */
+  async setWaiting(id: string, request: WaitRequest): Promise<void> {
+    await WAIT.run(this.#outbox, this.keys, id, request);
+  }
+
+  /** Like `setRecord`, but only while the run that this carrier has started is the job's latest. */
+  async setRunFields(id: string, carrier: string, fields: RecordFields): Promise<void> {
+    await SET_RUN_FIELDS.run(this.#outbox, this.keys, id, carrier, pairsOf(fields));
+  }
+
+  async noteCopy(id: string, tag: string, note: CopyNote): Promise<void> {
+    await SET_FIELDS.run(this.#outbox, this.keys, id, [copyField(tag), writeCopyNote(note)]);
+  }
+
+  /** Records that no worker is running the job. */
+  async clearWorker(id: string): Promise<void> {
+    await this.redis.command('HDEL', this.keys.record(id), FIELD.instance, FIELD.worker);
+  }
+
+  /**
+   * Returns the job's original message, or null if it was not stored. To continue a job, use current-call.ts.
+   * @throws DecodeError if the message is corrupt
+   */
+  async message(id: string): Promise<MessageRecord | null> {
+    const key = this.keys.record(id);
+    const fields = await this.redis.commandBuffers('HMGET', key, FIELD.message, FIELD.packedMessage);
+    const [plain, packed] = fields as (Buffer | null)[];
+    if (plain != null) return readMessage(key, plain.toString());
+    return packed == null ? null : unpackMessage(key, packed);
+  }
+
+  /** Like `message`, but returns null for a corrupt message, so that the caller can still finish the job. */
+  messageIfValid(id: string): Promise<MessageRecord | null> {
+    return this.message(id).catch(nullIfCorrupt);
+  }
+
+  /** Stores a job's message, unless one is already stored. */
+  async storeMessage(id: string, message: MessageRecord): Promise<void> {
+    const key = this.keys.record(id);
+    // The message is usually stored already, so check first to avoid serializing and sending it again.
+    const kept = await this.redis.pipeline([
+      ['HEXISTS', key, FIELD.message],
+      ['HEXISTS', key, FIELD.packedMessage],
+    ]);
+    if (kept.includes(1)) return;
+    const [field, value] = await packMessage(message);
+    await this.redis.transaction([
+      ['HSETNX', key, field, value],
+      ['EXPIRE', key, this.keys.settings.metaSeconds],
+    ]);
+  }
+
+  /**
+   * Stores the message of a job that has stopped for a pause, and removes the TTL from all keys that are needed to
+   * resume it.
+   *
+   * @param given - the checkpoint that was passed in the message, or null if there was none
+   */
+  shelve(id: string, message: MessageRecord, given: unknown): Promise<ShelveResult> {
+    const checkpoint = writeCheckpoint(message.task, given);
+    return SHELVE.run(this.redis, this.keys, id, { time: nowIso(), message: writeMessage(message), checkpoint });
+  }
+
+  /**
+   * Records which new job resumes the job `id`. Returns the candidate, or the new job that another caller recorded
+   * first. Returns null if the old job was started or canceled after the caller read it.
+   */
+  async nameSuccessor(id: string, candidate: Candidate): Promise<Pick<Candidate, 'id' | 'isSent'> | null> {
+    const successor = await NAME_SUCCESSOR.run(this.redis, this.keys, id, candidate);
+    return successor.id === '' ? null : successor;
+  }
+
+  /**
+   * Assigns the id under which a finished job is rerun. Returns `newId`, or the id that an earlier caller assigned.
+   *
+   * @param previous - id of the job's previous rerun, which has finished
+   */
+  nameRerun(id: string, newId: string, previous: string | null): Promise<string> {
+    return NAME_RERUN.run(this.redis, this.keys, id, newId, previous);
+  }
+
+  /**
+   * Sets the pause flag `job:pause:<id>`. A running job stops the next time it checks the flag, and a queued job does
+   * not start.
+   */
+  async setPause(id: string, taskName: string): Promise<void> {
+    await PAUSE.run(this.redis, this.keys, id, writeCheckpoint(taskName, null));
+  }
+
+  /**
+   * Cancels a job, so that it can no longer be started, paused or resumed. It also sets the pause flag, so a running
+   * job stops at the latest when it next checks that flag.
+   */
+  async cancel(id: string): Promise<void> {
+    await this.transitions.changeMeta(id, (meta) => ({ ...withoutExpiry(meta), status: 'cancelled' }));
+    await this.redis.command('SET', this.keys.pause(id), '1', 'EX', this.keys.settings.pauseSeconds);
+  }
+
+  /** Turns an expiry into a cancel, so that a later call under the job's id does not start. */
+  cancelIfExpired(id: string): Promise<void> {
+    return this.transitions.changeMeta(id, (meta) => (meta.expired === true ? withoutExpiry(meta) : undefined));
+  }
+
+  /**
+   * Cancels the pause request of a job that is still running or queued. Returns false if it is too late: the job has
+   * already stopped and stored its message, or has been resumed as a new job.
+   */
+  unpause(id: string): Promise<boolean> {
+    return UNPAUSE.run(this.redis, this.keys, id);
+  }
+
+  /**
+   * Replaces a job's meta with a tombstone that keeps the job from starting. The tombstone lives as long as the job's
+   * message may still be queued.
+   */
+  async writeTombstone(id: string, etaMs: number | null, createdAt: string): Promise<void> {
+    // Python job managers sort all metas by `created_at`.
+    const meta = writeMeta({ status: 'cancelled', forgotten: true, created_at: createdAt });
+    await this.redis.command('SET', this.keys.meta(id), meta, 'EX', ttlAfter(etaMs, this.keys.settings.metaSeconds));
+  }
+
+  /** Stops the tasks for which a job's steps wait, except those that belong to other callers. */
+  async revokeChildren(id: string): Promise<void> {
+    await this.cancelCalls(await this.ownCalls(id));
+  }
+
+  async ownCalls(id: string): Promise<string[]> {
+    return (await openCalls(this, id)).flatMap((call) => (call.isJoined === true ? [] : call.id));
+  }
+
+  async cancelCalls(ids: readonly string[]): Promise<void> {
+    if (this.#revoke !== undefined) await cancelCalls(this, this.#revoke, ids);
+  }
+
+  async hasProgress(id: string): Promise<boolean> {
+    return (await this.redis.command('EXISTS', this.keys.checkpoint(id), this.keys.results(id))) !== 0;
+  }
+
+  /** Deletes the checkpoint, steps and item results of all calls with this id. */
+  forgetProgress(id: string): Promise<void> {
+    return this.delete(this.keys.checkpoint(id), this.keys.results(id));
+  }
+
+  async delete(...keys: string[]): Promise<void> {
+    if (keys.length > 0) await this.redis.command('DEL', ...keys);
+  }
+}
+
+function pairsOf(fields: RecordFields): string[] {
+  const pairs: string[] = [];
+  for (const [name, value] of Object.entries(fields)) pairs.push(FIELD[name as keyof typeof FIELD], value);
+  return pairs;
+}

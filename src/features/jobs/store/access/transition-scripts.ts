@@ -1,0 +1,175 @@
+/** Typed wrappers for the scripts that change a job's state. lua/transition.lua documents what they share. */
+import { UNKNOWN_CALL } from '../../../../backend/progress.ts';
+import type { RedisArgument } from '../../../../redis/base/port.ts';
+import * as reply from '../../../../redis/scripting/reply.ts';
+import { defineScript } from '../../../../redis/scripting/script.ts';
+import { copyField, writeCarrier, type Carrier } from '../format/carrier.ts';
+import { ttlAfter, type JobKeys } from '../format/keys.ts';
+import type { PackedMessage } from '../format/record.ts';
+import { indexArguments, type IndexEntry } from './scripts.ts';
+import type { JobStatus } from '../format/status.ts';
+
+/** The stored values of `job:meta:<id>` and `job_meta:<id>`. Those from Redis stay bytes, as they may not be valid UTF-8. */
+export interface MetaTexts {
+  readonly meta: Buffer | string | null;
+  readonly legacyMeta: Buffer | null;
+}
+
+export interface MetaChange {
+  readonly id: string;
+  readonly known: MetaTexts;
+  /** The new meta, or null to keep it. */
+  readonly text: string | null;
+  readonly entry: IndexEntry | null;
+}
+
+const snapshot = reply.record({
+  meta: reply.optional(reply.bytes),
+  legacyMeta: reply.optional(reply.bytes),
+  flag: reply.optional(reply.text),
+  /** The record's fields and values, or Redis' error message. */
+  record: (found) => (Array.isArray(found) ? reply.list(reply.text)(found) : reply.text(found)),
+});
+
+export type SnapshotReply = ReturnType<typeof snapshot>;
+
+const verdictOrSnapshot = (found: unknown): string | SnapshotReply =>
+  Array.isArray(found) ? snapshot(found) : reply.text(found);
+
+function keysOf(keys: JobKeys, id: string): string[] {
+  return [keys.meta(id), keys.legacyMeta(id), keys.pause(id), keys.record(id), keys.indexPrefix];
+}
+
+const NO_ENTRY = ['', '', '', '', '', '', ''];
+
+function argumentsOf({ known, text, entry }: MetaChange, seconds: number): RedisArgument[] {
+  return [
+    known.meta ?? '',
+    known.legacyMeta ?? '',
+    text ?? '',
+    seconds,
+    ...(entry === null ? NO_ENTRY : indexArguments(entry)),
+  ];
+}
+
+export const SNAPSHOT = defineScript({
+  file: 'features/jobs/store/lua/job-snapshot.lua',
+  call: (keys: JobKeys, id: string) => ({ keys: keysOf(keys, id) }),
+  binary: true,
+  reply: snapshot,
+});
+
+export const SET_META = defineScript({
+  file: 'features/jobs/store/lua/job-set-meta.lua',
+  call: (keys: JobKeys, change: MetaChange, isPersistent: boolean) => ({
+    keys: keysOf(keys, change.id),
+    args: argumentsOf(change, isPersistent ? 0 : keys.settings.metaSeconds),
+  }),
+  binary: true,
+  reply: verdictOrSnapshot,
+});
+
+export interface Registration {
+  readonly onlyIfNew: boolean;
+  readonly message: PackedMessage | null;
+  readonly etaMs: number | null;
+}
+
+export const REGISTER = defineScript({
+  file: 'features/jobs/store/lua/job-register.lua',
+  call: (keys: JobKeys, change: MetaChange, { onlyIfNew, message, etaMs }: Registration) => {
+    const { id } = change;
+    const { metaSeconds, checkpointSeconds } = keys.settings;
+    const call = { keys: keysOf(keys, id), args: argumentsOf(change, metaSeconds) };
+    call.args.push(onlyIfNew ? '1' : '', ...(message ?? ['', '']), keys.settings.layout?.() ?? '');
+    if (etaMs === null) return call;
+    call.keys.push(keys.log(id), keys.checkpoint(id), keys.results(id));
+    call.args.push(etaMs, ttlAfter(etaMs, metaSeconds), ttlAfter(etaMs, checkpointSeconds));
+    return call;
+  },
+  binary: true,
+  reply: verdictOrSnapshot,
+});
+
+export interface Runner {
+  readonly instance: string;
+  readonly worker: string;
+  readonly acksLate: boolean;
+  /** The id of the broker from which the message has come (../../upkeep/lost-jobs.ts). */
+  readonly broker?: string;
+  readonly carrying?: Carrying;
+}
+
+/** Lets a start accept whichever carrier the job has. */
+export const ANY_CARRIER = '*';
+
+/** The message that starts a run. */
+export interface Carrying {
+  readonly carrier: Carrier;
+  /** The job starts only if it still has this carrier, or '' for none. */
+  readonly expected: string;
+  /** True for a first attempt that is no replacement. */
+  readonly isFirst: boolean;
+  /** The serialized message if it is a replacement, and so becomes the job's current call (current-call.ts). */
+  readonly replacement: string | null;
+}
+
+function carryingArguments({ instance, carrying }: Runner): RedisArgument[] {
+  if (carrying === undefined) return ['', ANY_CARRIER, '', '', '', ''];
+  const { carrier, expected, isFirst, replacement } = carrying;
+  const text = writeCarrier(carrier, instance);
+  return [text, expected, carrier.key, isFirst ? '1' : '', copyField(carrier.tag), replacement ?? ''];
+}
+
+interface Start {
+  /** The reason not to start that the known metas give, or ''. */
+  readonly refusal: string;
+  readonly startedAt: string;
+  readonly message: PackedMessage | null;
+}
+
+export const START = defineScript({
+  file: 'features/jobs/store/lua/job-start.lua',
+  call: (keys: JobKeys, change: MetaChange, runner: Runner, { refusal, startedAt, message }: Start) => {
+    const args = argumentsOf(change, keys.settings.metaSeconds);
+    args.push(refusal, startedAt, runner.instance, runner.worker, runner.acksLate ? '1' : '0');
+    args.push(runner.broker ?? '', Date.now(), ...carryingArguments(runner), ...(message ?? []));
+    return { keys: [...keysOf(keys, change.id), keys.results(change.id), keys.checkpoint(change.id)], args };
+  },
+  binary: true,
+  reply: verdictOrSnapshot,
+});
+
+export const SET_RUN_FIELDS = defineScript({
+  file: 'features/jobs/store/lua/job-set-run-fields.lua',
+  call: (keys: JobKeys, id: string, carrier: string, pairs: readonly string[]) => ({
+    keys: [keys.record(id)],
+    args: [carrier, keys.settings.metaSeconds, ...pairs],
+  }),
+  reply: reply.ignored,
+});
+
+export interface End {
+  readonly status: JobStatus;
+  readonly completedAt: string;
+  /** The call that has ended, if it is known. A success leaves the progress of other calls with the same id. */
+  readonly call?: string | undefined;
+  /** Ends the job only if it still has this carrier. '' stands for a job that has neither started nor paused. */
+  readonly ifCarrier?: string;
+}
+
+export const END = defineScript({
+  file: 'features/jobs/store/lua/job-end.lua',
+  call: (keys: JobKeys, change: MetaChange, { status, completedAt, call = UNKNOWN_CALL, ifCarrier }: End) => {
+    const { id } = change;
+    const { checkpointSeconds, metaSeconds, isCheckpointTtlGiven } = keys.settings;
+    // A failed job can be resumed for as long as it is kept.
+    const isExtended = status === 'failed' && isCheckpointTtlGiven !== true;
+    const progressSeconds = isExtended ? Math.max(checkpointSeconds, metaSeconds) : checkpointSeconds;
+    const args = [...argumentsOf(change, metaSeconds), status, completedAt, progressSeconds, call];
+    if (ifCarrier !== undefined) args.push(ifCarrier);
+    return { keys: [...keysOf(keys, id), keys.checkpoint(id), keys.results(id)], args };
+  },
+  binary: true,
+  reply: verdictOrSnapshot,
+});

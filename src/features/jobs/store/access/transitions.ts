@@ -1,0 +1,233 @@
+/**
+ * The changes of a job's state. Each is one script, which writes the meta, the record and the index together. The new meta
+ * is derived from the one that the caller knows. If another program has changed it, the script returns the stored job
+ * instead, and the change is derived again.
+ */
+import { IllegalStateError } from '../../../../errors.ts';
+import { OWNER_HEADER, readJobMessage } from '../../../../protocol/job-message.ts';
+import type { RedisArgument } from '../../../../redis/base/port.ts';
+import type { Outbox } from '../../../../redis/connection/outbox.ts';
+import { merged } from '../../../../util/values/objects.ts';
+import { indexEntry } from './job-index.ts';
+import { ttlAfter, type JobKeys } from '../format/keys.ts';
+import { NEW_JOB, parseSnapshot, type JobSnapshot, type KnownJob } from './known-job.ts';
+import { hasExpired, isCancelled, nowIso, userOf, withoutExpiry, writeMeta, type JobMeta } from '../format/meta.ts';
+import { FIELD, packMessage, type MessageRecord } from '../format/record.ts';
+import { CREATE } from './scripts.ts';
+import { readStatus, type JobStatus } from '../format/status.ts';
+import { readMetas, type StoredJob } from './stored-job.ts';
+import { END, REGISTER, SET_META, SNAPSHOT, START } from './transition-scripts.ts';
+import type { End, MetaChange, Runner, SnapshotReply } from './transition-scripts.ts';
+
+/**
+ * `copy` means that the job was already resumed under another id, so this message is obsolete. `taken` means that another
+ * message has started the job since the caller read it.
+ */
+export type StartResult = 'started' | 'paused' | 'copy' | 'cancelled' | 'taken';
+
+export interface JobStart {
+  readonly result: StartResult;
+  readonly known: KnownJob;
+  readonly problems: StoredJob['problems'];
+  /** True if the job has started, and has no journal. */
+  readonly isBlank?: boolean;
+}
+
+export interface Arrival {
+  readonly message: MessageRecord;
+  /** False for a job that may still inherit arguments from the one that it resumes. Its message is not stored. */
+  readonly isComplete: boolean;
+  readonly etaMs: number | null;
+}
+
+export interface StatusUpdate {
+  readonly status: JobStatus;
+  /** Receives the current meta and returns additional fields to write, or undefined to skip the update. */
+  readonly change?: (meta: JobMeta) => Partial<JobMeta> | undefined;
+  /** True to store the meta without a TTL, which is needed while the job is paused. */
+  readonly isPersistent?: boolean;
+}
+
+export interface JobEnding extends End {
+  /** Start time of the job, or null if it never started or the time was not recorded. */
+  readonly startedAt: string | null;
+  /** True if a message has expired. That leaves the id free for later calls (expiry.ts). */
+  readonly isExpired?: boolean;
+}
+
+type Origin = Pick<MessageRecord, 'task' | 'headers' | 'kwargs'>;
+
+/** The result of one attempt at a transition: its value, or the stored job if that differs from the known one. */
+type Attempt<Value> = { readonly value: Value } | SnapshotReply;
+
+const MAX_ATTEMPTS = 20;
+
+export class JobTransitions {
+  readonly #redis: Outbox;
+  readonly #keys: JobKeys;
+
+  constructor(redis: Outbox, keys: JobKeys) {
+    this.#redis = redis;
+    this.#keys = keys;
+  }
+
+  async read(id: string): Promise<JobSnapshot> {
+    return parseSnapshot(this.#keys, id, await SNAPSHOT.run(this.#redis, this.#keys, id));
+  }
+
+  /** Stores a new job before its message is sent. Returns false if a job with this id already exists. */
+  async create(id: string, meta: JobMeta, message: MessageRecord, etaMs: number | null): Promise<boolean> {
+    const fields: RedisArgument[] = [...(await packMessage(message)), FIELD.isSent, '0'];
+    fields.push(FIELD.layout, this.#keys.settings.layout?.() ?? '');
+    if (etaMs !== null) fields.push(FIELD.eta, String(etaMs));
+    const entry = indexEntry(id, meta, readStatus(meta.status) ?? 'pending');
+    const seconds = ttlAfter(etaMs, this.#keys.settings.metaSeconds);
+    return CREATE.run(this.#redis, this.#keys, entry, writeMeta(meta), seconds, fields);
+  }
+
+  /** Records that a worker has received a job, so that it can be listed, paused and cancelled. */
+  register(id: string, known: KnownJob, arrival: Arrival): Promise<KnownJob> {
+    return this.#untilApplied(id, known, (current) => this.#register(id, current, arrival, false));
+  }
+
+  /** Registers a job of which nothing is stored. Otherwise writes nothing, and returns the stored job. */
+  async registerIfNew(id: string, arrival: Arrival): Promise<JobSnapshot | { known: KnownJob; stored: null }> {
+    const attempt = await this.#register(id, NEW_JOB, arrival, true);
+    return 'value' in attempt ? { known: attempt.value, stored: null } : parseSnapshot(this.#keys, id, attempt);
+  }
+
+  async #register(id: string, known: KnownJob, arrival: Arrival, onlyIfNew: boolean): Promise<Attempt<KnownJob>> {
+    const { isComplete, etaMs } = arrival;
+    const message = isComplete && !known.hasMessage ? await packMessage(arrival.message) : null;
+    const meta = this.#metaOf(id, known);
+    const status = etaMs === null ? (readStatus(meta.status) ?? 'pending') : 'scheduled';
+    // Like any job that has ended, an expired one keeps its status until the next start.
+    const changed = hasExpired(meta) ? undefined : withStatus(meta, arrival.message, status, {});
+    const change = changeOf(id, known, changed, status);
+    const reply = await REGISTER.run(this.#redis, this.#keys, change, { onlyIfNew, message, etaMs });
+    if (typeof reply !== 'string') return reply;
+    const { legacyMeta, startedAt, hasMessage } = known;
+    return { value: { meta: change.text ?? known.meta, legacyMeta, startedAt, hasMessage: hasMessage || isComplete } };
+  }
+
+  /**
+   * Records which worker is running a job, unless the job is paused, canceled or already resumed under another id.
+   *
+   * @param runnerOf - called before each attempt. It may throw to prevent that attempt.
+   */
+  start(id: string, known: KnownJob, message: MessageRecord, runnerOf: () => Runner): Promise<JobStart> {
+    return this.#untilApplied<JobStart>(id, known, async (current) => {
+      const packed = current.hasMessage ? null : await packMessage(message);
+      const { newer, older, problems } = readMetas(this.#keys, id, current);
+      const meta = newer ?? older ?? {};
+      const startedAt = current.startedAt ?? nowIso();
+      const times = { created_at: meta.created_at ?? startedAt, started_at: startedAt };
+      const change = changeOf(id, current, withStatus(meta, message, 'running', times), 'running');
+      const isPaused = (newer?.paused === undefined ? older : newer)?.paused === true;
+      const refusal = isPaused ? 'paused' : change.text === null ? 'cancelled' : '';
+      const reply = await START.run(this.#redis, this.#keys, change, runnerOf(), {
+        refusal,
+        startedAt,
+        message: packed,
+      });
+      if (typeof reply !== 'string') return reply;
+      const started = { meta: change.text, legacyMeta: current.legacyMeta, startedAt, hasMessage: true };
+      const isBlank = reply === 'blank';
+      const result = isBlank ? 'started' : (reply as StartResult);
+      return { value: { result, known: result === 'started' ? started : current, problems, isBlank } };
+    });
+  }
+
+  /** Records that a job has finished, and deletes the data that is needed only to resume it. */
+  end(id: string, ending: JobEnding, known = NEW_JOB): Promise<void> {
+    const { status, startedAt, completedAt, isExpired } = ending;
+    return this.#withMeta(id, known, (current, meta) => {
+      const ended: JobMeta = merged(withoutExpiry(meta), {
+        // The worker normally writes `started_at` when the job starts. But a job manager may create `job:meta:<id>` only
+        // after sending the message, which overwrites it. Fill the time in now.
+        started_at: meta.started_at ?? startedAt,
+        completed_at: completedAt,
+        status,
+        ...(meta.paused === true ? { paused: false } : {}),
+        ...(isExpired === true && !isCancelled(meta) ? { expired: true } : {}),
+      });
+      const change = changeOf(id, current, ended, meta.forgotten === true ? null : status);
+      return END.run(this.#redis, this.#keys, change, ending);
+    });
+  }
+
+  /** Writes a job's status to its meta and to the index. Does nothing if the job was canceled. */
+  setStatus(id: string, origin: Origin, { status, change, isPersistent = false }: StatusUpdate): Promise<void> {
+    return this.#withMeta(id, NEW_JOB, (current, meta) => {
+      const changes = change === undefined ? {} : change(meta);
+      const changed = changes === undefined ? undefined : withStatus(meta, origin, status, changes);
+      return SET_META.run(this.#redis, this.#keys, changeOf(id, current, changed, status), isPersistent);
+    });
+  }
+
+  /**
+   * Updates a job's meta, and preserves concurrent changes. An unreadable meta is replaced.
+   *
+   * @param change - returns the new meta, or undefined to leave it unchanged. It may be called with an outdated one first.
+   */
+  changeMeta(id: string, change: (meta: JobMeta) => JobMeta | undefined): Promise<void> {
+    return this.#withMeta(id, NEW_JOB, (current, meta) =>
+      SET_META.run(this.#redis, this.#keys, changeOf(id, current, change(meta), null), false),
+    );
+  }
+
+  #withMeta(
+    id: string,
+    known: KnownJob,
+    write: (known: KnownJob, meta: JobMeta) => Promise<string | SnapshotReply>,
+  ): Promise<void> {
+    return this.#untilApplied(id, known, (current) => write(current, this.#metaOf(id, current)).then(asAttempt));
+  }
+
+  async #untilApplied<Value>(
+    id: string,
+    known: KnownJob,
+    attempt: (known: KnownJob) => Promise<Attempt<Value>>,
+  ): Promise<Value> {
+    for (let [current, attempts] = [known, 0]; attempts < MAX_ATTEMPTS; attempts += 1) {
+      const result = await attempt(current);
+      if ('value' in result) return result.value;
+      current = parseSnapshot(this.#keys, id, result).known;
+    }
+    throw new IllegalStateError(`${this.#keys.meta(id)} keeps being changed by other programs`);
+  }
+
+  #metaOf(id: string, known: KnownJob): JobMeta {
+    const { newer, older } = readMetas(this.#keys, id, known);
+    return newer ?? older ?? {};
+  }
+}
+
+function asAttempt(reply: string | SnapshotReply): Attempt<undefined> {
+  return typeof reply === 'string' ? { value: undefined } : reply;
+}
+
+/** @param status - the status under which the job is indexed, or null to leave the index unchanged */
+function changeOf(id: string, known: KnownJob, meta: JobMeta | undefined, status: JobStatus | null): MetaChange {
+  if (meta === undefined) return { id, known, text: null, entry: null };
+  // Python job managers sort all metas by `created_at`.
+  const dated = meta.created_at == null ? merged(meta, { created_at: meta.started_at ?? nowIso() }) : meta;
+  return { id, known, text: writeMeta(dated), entry: status === null ? null : indexEntry(id, dated, status) };
+}
+
+/** Returns the meta with a new status, and with what it lacks of the message. Returns undefined for a canceled job. */
+function withStatus(meta: JobMeta, origin: Origin, status: JobStatus, changes: JobMeta): JobMeta | undefined {
+  if (isCancelled(meta)) return undefined;
+  const { metadata, jobType, originalJobId } = readJobMessage(origin.headers, origin.kwargs);
+  const owner = userOf(origin.headers[OWNER_HEADER]);
+  return merged(withoutExpiry(meta), {
+    task_name: meta.task_name ?? origin.task,
+    created_at: meta.created_at ?? meta.started_at ?? nowIso(),
+    metadata: { ...metadata, ...meta.metadata },
+    ...(jobType === null || meta.job_type != null ? {} : { job_type: jobType }),
+    ...(originalJobId === null || meta.original_job_id != null ? {} : { original_job_id: originalJobId }),
+    ...(owner === null || meta.user_id != null ? {} : { user_id: owner }),
+    ...changes,
+    status,
+  });
+}

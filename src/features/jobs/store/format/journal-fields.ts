@@ -1,0 +1,251 @@
+/**
+ * The stored form of a task's journal: its steps, its cursors, and all its lists but the first. The journal shares the hash
+ * `celeriac:job-results:<id>` with the item results of the first list. Every release copies, expires, exports and deletes
+ * that hash together with the checkpoint.
+ *
+ *   celeriac:steps               the number of steps. Present in every journal
+ *   celeriac:run                 a number that grows with each run that writes, and keeps the late writes of earlier runs out
+ *   celeriac:step:<n>            a StepRecord as JSON, for the latest 1,000 steps. Numbered, so that the manager can read
+ *                                them without the results
+ *   celeriac:result:<name>       the result of a finished step. Empty for `undefined`
+ *   celeriac:<note>:<name>       what a later run must know of a step besides its result: see StepNotes
+ *   celeriac:value:<name>        a value that was sent to the job, as JSON (job-values.ts)
+ *   celeriac:arrival:<name>      when that value came, in Unix milliseconds. Negative if no step was waiting for it. Release 1.3.0
+ *                                stores none in that case
+ *   celeriac:values              the number of those values
+ *   celeriac:idle                the milliseconds for which a run must be idle before it is suspended, if not the default
+ *   celeriac:version             the task's `version` under which the job has started, if the task has that option
+ *   celeriac:loop:<path>         the progress of a list or cursor
+ *   celeriac:loop:<path>\n<id>   the collected result of an item
+ *
+ * These are the fields of one call. backend/progress.ts keeps the calls apart that share a task id.
+ */
+import { RedisReplyError } from '../../../../errors.ts';
+import type { TaskMeta } from '../../../../protocol/result-meta.ts';
+import type { WaitingStep } from '../../../../protocol/waits.ts';
+import type { STEP_STATES } from './step-states.ts';
+import type { RedisPort } from '../../../../redis/base/port.ts';
+import type { JobKeys } from './keys.ts';
+
+export const STEP_COUNT = 'celeriac:steps';
+export const RUN_FIELD = 'celeriac:run';
+export const STEP_PREFIX = 'celeriac:step:';
+export const RESULT_PREFIX = 'celeriac:result:';
+export const VALUE_PREFIX = 'celeriac:value:';
+export const ARRIVAL_PREFIX = 'celeriac:arrival:';
+export const VALUE_COUNT = 'celeriac:values';
+export const IDLE_FIELD = 'celeriac:idle';
+export const VERSION_FIELD = 'celeriac:version';
+export const LOOP_PREFIX = 'celeriac:loop:';
+
+export const MAX_SHOWN_STEPS = 1000;
+/** The name of a note that belongs to no step. */
+export const OF_RUN = '';
+
+/** The notes that a step can have. Paths are stored as they are, and the others as JSON. */
+export interface StepNotes {
+  /** For a name that was used twice, the path of the step or item that used it first. */
+  readonly owner: string;
+  /** The path of the nearest item around the step. The step is deleted once that item is saved. */
+  readonly item: string;
+  /** Set while the step waits. */
+  readonly wait: OpenWaitNote;
+  /** The failures of a function or of a wait for a value, in the order of the step's starts. */
+  readonly failures: readonly StepFailure[];
+  /** The calls of a step that is another task, in the order of its starts. */
+  readonly calls: readonly ChildCall[];
+  /** The last call that has failed. Unlike `calls`, it outlasts a retry. */
+  readonly former: FormerCall;
+  /** Set from the first failed attempt of a step with retries until its outcome. `atMs` is when the next is due. */
+  readonly retry: { readonly retries: number; readonly atMs: number; readonly after: number };
+  /** Set once the record of a step that has run beside others is pushed out. */
+  readonly place: Place & { readonly parent?: string | undefined };
+  /** Set if the function has returned a result that cannot be stored. It outlasts a retry. */
+  readonly unstored: { readonly parentId: string; readonly message: string };
+  /** True for a wait whose result was deleted with its item, although its value stays. False if its result is its default. */
+  readonly received: boolean;
+  /** Has the name OF_RUN. */
+  readonly reports: Reports;
+  /** Has the name OF_RUN. The task with which a call is replacing itself (run/replacement.ts), and the `version` of the code that chose it. */
+  readonly replacement: {
+    readonly call: string;
+    readonly nesting: number;
+    readonly signature: object | null;
+    readonly version?: number;
+  };
+}
+
+export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
+  owner: 'celeriac:owner:',
+  item: 'celeriac:item:',
+  wait: 'celeriac:wait:',
+  failures: 'celeriac:failures:',
+  calls: 'celeriac:calls:',
+  former: 'celeriac:former:',
+  retry: 'celeriac:retry:',
+  place: 'celeriac:place:',
+  unstored: 'celeriac:unstored:',
+  received: 'celeriac:received:',
+  reports: 'celeriac:reports:',
+  replacement: 'celeriac:replacement:',
+};
+
+/** A step that a job has started with `task.step`, `task.call`, `task.sleep` or `task.waitFor`. */
+export interface JobStep {
+  /** The name that the handler has given to the step. */
+  readonly name: string;
+  /**
+   * The state of the last attempt. A step that waits is `running`. It is `interrupted` if the run ended first, for example
+   * in a crash.
+   */
+  readonly state: (typeof STEP_STATES)[number];
+  /** How often the step has started, including in the jobs that this job resumes. Going on after a wait is no start. */
+  readonly attempts: number;
+  /** Seconds that the last attempt took, including its waits, or null if its end was not recorded. */
+  readonly duration: number | null;
+  /** The error of a failed step, or of one that waits for its next attempt, as `Type: message`. Null for other steps, and once the job is completed. */
+  readonly error: string | null;
+  /** For a step that runs another task, the id of its last call. */
+  readonly taskId?: string;
+  /** The kind of the step's wait: another task, a time or a value. Absent for a function. */
+  readonly kind?: WaitingStep['kind'];
+  /** When the last attempt started, in ISO 8601. */
+  readonly startedAt?: string;
+  /** When the sleep ends or the wait times out, in ISO 8601. */
+  readonly until?: string;
+  /** If a step with retries waits for its next attempt, when that is due, in ISO 8601. */
+  readonly retryAt?: string;
+  /** The name of the step around this one. */
+  readonly parent?: string;
+}
+
+/** Where a step stands among the outcomes of all steps, which are numbered as they end. */
+export interface Place {
+  /** The number of its own outcome. */
+  readonly order?: number | undefined;
+  /** The last number when it started. An outcome leaves it out if no other step ran beside it. */
+  readonly after?: number | undefined;
+}
+
+export interface StepRecord extends JobStep, Place {
+  /** True for a function whose run was suspended while it waited. The next run continues its attempt. */
+  readonly isSuspended?: true;
+}
+
+/** A wait that has begun. Times are in Unix milliseconds. It has its order before its end if its time has decided that (run/outcomes/due-waits.ts). */
+export interface OpenWaitNote extends Place {
+  readonly kind: WaitingStep['kind'];
+  readonly sinceMs: number;
+  readonly untilMs: number | null;
+}
+
+/** The log lines and states that the next run would repeat, by their keys (run/quiet-replay.ts). */
+export interface Reports {
+  /** The id of the task that has made them. */
+  readonly id: string;
+  readonly counts: Readonly<Record<string, number>>;
+  readonly lastState: string;
+}
+
+/** The attempt of a task in which something has happened. */
+export interface Attempt {
+  readonly retries: number;
+  /** The task's id, which changes when its job is resumed. */
+  readonly parentId?: string;
+}
+
+export interface StepFailure extends Attempt, Place {
+  /** Null unless it is a timeout of `waitFor`: `last` until a step or list has started after it (run/outcomes/timeouts.ts). */
+  readonly timeout?: 'last' | 'passed' | null;
+  /** The thrown value (run/outcomes/stored-error.ts). */
+  readonly error: unknown;
+}
+
+/** A call that a step has made to another task. Its attempt is that of the send, or of the failure. */
+export interface ChildCall extends Attempt, Place {
+  readonly id: string;
+  /** False until the broker has confirmed the message. */
+  readonly isSent: boolean;
+  /** The time of the send, or the ETA if that is later, in Unix milliseconds. */
+  readonly dueMs: number;
+  /** The hash of its task and arguments. */
+  readonly hash?: string;
+  /** Identifies the loaded code, the task id and the attempt that have computed those arguments. */
+  readonly author?: string;
+  /** True if a unique or debounced task has answered with the id of another caller's call. */
+  readonly isJoined?: true;
+  /** `timeout` if no outcome has come in time. */
+  readonly failure?: 'timeout' | Pick<TaskMeta, 'status' | 'result' | 'traceback'>;
+  /** True if that time was the step's own `timeout`, and not `result_expires`. */
+  readonly isPastDeadline?: true;
+}
+
+export interface FormerCall extends Pick<ChildCall, 'id' | 'hash' | 'isJoined'> {
+  /** Until when its failure stays in the result backend, in Unix milliseconds. Null for forever. */
+  readonly keptUntilMs: number | null;
+}
+
+export interface JournalStore {
+  readonly redis: RedisPort;
+  readonly keys: JobKeys;
+}
+
+/** Returns the last order at a step's start. */
+export function startOf({ order = 1, after = order - 1 }: Place): number {
+  return after;
+}
+
+/** Returns true if the step waits for another task. */
+export function waitsForTask(step: JobStep): step is JobStep & { readonly taskId: string } {
+  return step.state === 'running' && step.taskId !== undefined;
+}
+
+/** Returns a step as users see it. @param isRunning - true if a worker is running the step's job */
+export function shownStep(
+  { order: _order, after: _after, isSuspended, ...step }: StepRecord,
+  isRunning: boolean,
+): JobStep {
+  const isAlive = isRunning || isSuspended === true || (step.kind ?? step.retryAt) !== undefined || waitsForTask(step);
+  return step.state === 'running' && !isAlive ? { ...step, state: 'interrupted' } : step;
+}
+
+/** Returns null for a missing or damaged record. A record never decides whether its step runs, only the order of a replay. */
+export function parseStep(text: string | null): StepRecord | null {
+  try {
+    const step = JSON.parse(text ?? 'null') as StepRecord | null;
+    return typeof step?.name === 'string' ? step : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Returns the version under which a job has started, or null if it has neither a stored version nor a journal. */
+export async function readStartVersion(store: JournalStore, id: string): Promise<number | null> {
+  const [version = null, count = null] = await readFields(store, id, [VERSION_FIELD, STEP_COUNT]);
+  return Number(version) || (count === null ? null : 1);
+}
+
+/** Returns the latest steps of a job in the order of their first start, or null if it has no journal. */
+export async function readSteps(store: JournalStore, id: string): Promise<StepRecord[] | null> {
+  const [stored = null] = await readFields(store, id, [STEP_COUNT]);
+  if (stored === null) return null;
+  const count = Number(stored);
+  const length = Math.min(count, MAX_SHOWN_STEPS);
+  const fields = Array.from({ length }, (_, i) => `${STEP_PREFIX}${count - length + i}`);
+  if (fields.length === 0) return [];
+  return (await readFields(store, id, fields)).flatMap((text) => parseStep(text) ?? []);
+}
+
+/** A key that another program has overwritten has no fields. */
+export async function readFields(
+  { redis, keys }: JournalStore,
+  id: string,
+  fields: string[],
+): Promise<(string | null)[]> {
+  try {
+    return (await redis.command('HMGET', keys.results(id), ...fields)) as (string | null)[];
+  } catch (error) {
+    if (error instanceof RedisReplyError && error.reply === 'WRONGTYPE') return [];
+    throw error;
+  }
+}

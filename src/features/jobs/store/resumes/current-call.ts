@@ -1,0 +1,71 @@
+/**
+ * The call that a job is in. Whatever continues a job takes its message from here, and only the restart of a job that
+ * was never paused takes the first call.
+ * The two differ once the job has replaced itself: each start of a replacement stores its message (lua/job-start.lua), and a
+ * pause stores the call at which the job has stopped.
+ */
+import { isCallOfKey } from '../format/carrier.ts';
+import { NOTE_PREFIXES, OF_RUN, readFields } from '../format/journal-fields.ts';
+import type { JobMeta } from '../format/meta.ts';
+import { FIELD, nullIfCorrupt, readMessage, type MessageRecord } from '../format/record.ts';
+import type { JobStore } from '../access/store.ts';
+
+/** A longer series of resumes is assumed to be a cycle. */
+const MAX_RESUMES = 1000;
+
+/** Returns null if no message is stored. @throws DecodeError if the message is corrupt */
+export async function currentCall(store: JobStore, id: string): Promise<MessageRecord | null> {
+  // A worker of release 1.3.0 leaves the replacement in the record when it shelves a later call.
+  const [replacement, shelvedAt] = await fieldsOf(store, id, FIELD.replacement, FIELD.shelvedAt);
+  return replacement != null && shelvedAt === null
+    ? readMessage(store.keys.record(id), replacement)
+    : store.message(id);
+}
+
+/** Like `currentCall`, but returns null for a corrupt message. */
+export function currentCallIfValid(store: JobStore, id: string): Promise<MessageRecord | null> {
+  return currentCall(store, id).catch(nullIfCorrupt);
+}
+
+/**
+ * Returns true if a failed job without steps can go on all the same, because it is at the start of a replacement. A call that
+ * has ended by `task.replace` must not run again, unless the journal names its replacement, which it then only sends.
+ */
+export async function isAtReplacement(store: JobStore, id: string): Promise<boolean> {
+  const [note = null] = await readFields(store, id, [NOTE_PREFIXES.replacement + OF_RUN]);
+  if (note !== null) return true;
+  const [isIgnored, hadProgress] = await fieldsOf(store, id, FIELD.isIgnored, FIELD.hadProgress);
+  if (isIgnored !== null || (hadProgress === '1' && !(await store.hasProgress(id)))) return false;
+  return someOfSeries(store, id, FIELD.replacement, (message) => message !== null);
+}
+
+/** Returns true if the job, or one that it has resumed, began with this call. */
+export function beganWith(store: JobStore, id: string, call: string): Promise<boolean> {
+  return someOfSeries(store, id, FIELD.firstCall, (key) => key !== null && isCallOfKey(call, key));
+}
+
+/** Returns true if the job, or one that it has resumed, was sent as this task. */
+export function beganAs(store: JobStore, id: string, task: string): Promise<boolean> {
+  return someOfSeries(store, id, FIELD.firstCall, (_key, meta) => meta?.task_name === task);
+}
+
+/** Tests a field of a job's record and its meta, and then those of each job that it has resumed. */
+async function someOfSeries(
+  store: JobStore,
+  lastId: string,
+  field: string,
+  test: (value: string | null, meta: JobMeta | null) => boolean,
+): Promise<boolean> {
+  for (let [id, count] = [lastId, 0]; count < MAX_RESUMES; count += 1) {
+    const [[value = null], { meta, record }] = await Promise.all([fieldsOf(store, id, field), store.readOne(id)]);
+    if (test(value, meta)) return true;
+    const former = record?.resumes ?? meta?.resumed_from;
+    if (former == null) break;
+    id = former;
+  }
+  return false;
+}
+
+async function fieldsOf({ redis, keys }: JobStore, id: string, ...fields: string[]): Promise<(string | null)[]> {
+  return (await redis.command('HMGET', keys.record(id), ...fields)) as (string | null)[];
+}

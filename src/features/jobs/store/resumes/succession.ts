@@ -1,0 +1,127 @@
+/**
+ * Resumes a job: a new job, the successor, continues the work of an old job. The manager calls these functions before
+ * it sends the successor's message. A worker calls them when it receives a successor that a Python manager sent. Every
+ * step is idempotent.
+ */
+import { readCheckpoint } from '../format/checkpoint-format.ts';
+import { continuedJobs, ownerOf, withoutContinuation } from './resume-links.ts';
+import { CHECKPOINT_KEYWORDS } from '../../../../protocol/job-message.ts';
+import type { MessageRecord } from '../format/record.ts';
+import type { Candidate } from '../access/scripts.ts';
+import type { JobStore, StoredJob } from '../access/store.ts';
+
+type Kwargs = MessageRecord['kwargs'];
+
+/** A snapshot of the old job that is being resumed. */
+export interface Predecessor {
+  readonly stored: StoredJob;
+  /** The old job's message, or null if no worker or manager has stored it. */
+  readonly message: MessageRecord | null;
+  /**
+   * True if the old job's outcome is stored and its chord and chain were notified. False if its worker died before
+   * that, even though the job then shows as failed.
+   */
+  readonly hasEnded: boolean;
+}
+
+export interface Successor {
+  /**
+   * Id of the new job that resumes the old one: the id that this caller proposed, or the one that another caller
+   * recorded first.
+   */
+  readonly id: string;
+  readonly isSent: boolean;
+  /**
+   * Ids of the earlier jobs that the new job resumes, newest first. Its outcome is also stored under these ids. A
+   * finished job is not included, because it keeps its own outcome.
+   */
+  readonly continues: readonly string[];
+}
+
+/**
+ * Records which new job resumes the old job, and copies the old job's progress to it. Only the first caller's candidate
+ * is recorded. Returns null if the old job was started or canceled after the caller read it.
+ */
+export async function nameSuccessor(
+  store: JobStore,
+  { stored, message, hasEnded }: Predecessor,
+  candidate: Omit<Candidate, 'seenInstance'>,
+): Promise<Successor | null> {
+  const named = await store.nameSuccessor(stored.id, { ...candidate, seenInstance: stored.record?.instance ?? null });
+  if (named === null) return null;
+  if (hasEnded) return { ...named, continues: [] };
+  const earlier = await continuedJobs(store, stored.id, message?.headers ?? {}, ownerOf(stored));
+  return { ...named, continues: [stored.id, ...earlier] };
+}
+
+/**
+ * Returns the parts of an old job's message that the job resuming it inherits: the task call, its callbacks and its chain.
+ * It inherits the group and chord only of a job that has not ended, because they have counted a failure already.
+ */
+export function inheritedMessage(message: MessageRecord, hasEnded: boolean): MessageRecord {
+  const call = withoutContinuation(message);
+  return hasEnded ? { ...call, chord: null, groupId: null, groupIndex: null } : call;
+}
+
+/** Returns the call alone, for the restart of a finished job. Restarts can be repeated, but a chain continues only once. */
+export function detachedMessage(message: MessageRecord): MessageRecord {
+  const followers = { callbacks: null, errbacks: null, chain: null };
+  return { ...inheritedMessage(message, true), ...followers, rootId: null, parentId: null };
+}
+
+/** Returns a warning for each part of an old job's canvas that does not go on after the job that resumes or restarts it. */
+export async function canvasWarnings(store: JobStore, oldId: string, newId: string): Promise<string[]> {
+  const [old, next] = await Promise.all([store.messageIfValid(oldId), store.messageIfValid(newId)]);
+  if (old === null || next === null) return [];
+  const isFollowed = ({ callbacks, chain }: MessageRecord): boolean =>
+    (callbacks?.length ?? 0) + (chain?.length ?? 0) > 0;
+  const isPart = ({ chord }: MessageRecord): boolean => chord != null;
+  const warnings: string[] = [];
+  if (isFollowed(old) && !isFollowed(next))
+    warnings.push(
+      `The chain and callbacks of job ${oldId} will not go on after ${newId}. Only resuming a failed job continues them.`,
+    );
+  if (isPart(old) && !isPart(next))
+    warnings.push(
+      `The chord of job ${oldId} does not get the result of ${newId}. If the chord has failed, its body will not run.`,
+    );
+  return warnings;
+}
+
+/** Sets the old job's status to `resumed`. Call this after the message of the new job that resumes it has been sent. */
+export async function markResumed(store: JobStore, old: Predecessor, task: string, successorId: string): Promise<void> {
+  if (old.hasEnded) return;
+  await store.transitions.setStatus(old.stored.id, old.message ?? { task, headers: {}, kwargs: {} }, {
+    status: 'resumed',
+    // A fast new job may have finished already, which also marks the old job as finished (`completed_at`). Return
+    // undefined in that case, so that `resumed` does not overwrite that final status.
+    change: (meta) => (meta.completed_at == null ? { resumed_as: successorId, paused: false } : undefined),
+  });
+}
+
+/**
+ * Returns the data of a job's stored checkpoint, or undefined if there is none.
+ * @throws DecodeError if it is corrupt
+ */
+export async function savedCheckpoint(store: JobStore, id: string): Promise<unknown> {
+  const key = store.keys.checkpoint(id);
+  const text = (await store.redis.command('GET', key)) as string | null;
+  return text === null ? undefined : (readCheckpoint(key, text) ?? undefined);
+}
+
+/**
+ * Adds a checkpoint to the keyword arguments, under the keyword that the call already uses or that the handler
+ * declares. If `checkpoint` is undefined, the arguments are returned unchanged.
+ */
+export function withCheckpoint(
+  kwargs: Kwargs,
+  checkpoint: unknown,
+  parameters: readonly { readonly name: string }[],
+): Kwargs {
+  if (checkpoint === undefined) return kwargs;
+  const keyword =
+    CHECKPOINT_KEYWORDS.find((name) => Object.hasOwn(kwargs, name)) ??
+    CHECKPOINT_KEYWORDS.find((name) => parameters.some((parameter) => parameter.name === name)) ??
+    CHECKPOINT_KEYWORDS[0];
+  return { ...kwargs, [keyword]: checkpoint };
+}
