@@ -145,7 +145,13 @@ describe('docs/contributing/dependencies.md', () => {
 
 describe('docs/reference/redis-keys.md', () => {
   test('lists every celeriac key', () => {
-    const sources = ['broker/base', 'backend/redis', 'features/jobs/store', 'features/admission', 'features/history']
+    const sources = [
+      'broker/base',
+      'backend/redis',
+      'features/jobs/store/format',
+      'features/admission',
+      'features/history',
+    ]
       .map((folder) => read(`src/${folder}/keys.ts`))
       .join('');
     const made = [...sources.matchAll(/[#{]own(?:\([`']|(?:Prefix)?\})([a-z]+)/g)].map(([, name = '']) => name);

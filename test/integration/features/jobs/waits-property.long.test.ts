@@ -171,7 +171,7 @@ test(
   async () => {
     const random = seededRandom(seed + 500);
     const programs = Array.from({ length: 12 }, (_, n) => randomProgram(random, n, 1, true, WITHOUT_VALUES));
-    const { app, jobs, port, start, worker } = await open(programs, ['-c', '20']);
+    const { app, jobs, start, worker } = await open(programs, ['-c', '20']);
     const other = await start({ args: ['-c', '20', '-n', 'busy@%h', '-Q', 'celery,busy'] });
     await app.sendTask('waits.compute', { queue: 'busy' });
     const CALLS = 4;
