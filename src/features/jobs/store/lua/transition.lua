@@ -7,11 +7,11 @@
 --- @include "features/jobs/store/lua/index-job.lua"
 
 local META, LEGACY, FLAG, RECORD, INDEX = KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5]
-local SECONDS = ARGV[4]
+local KNOWN_META, KNOWN_LEGACY, NEW_META, SECONDS = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
 
 -- A key of the wrong type is read as missing.
 local stored = redis.call('MGET', META, LEGACY, FLAG)
-local is_known = (stored[1] or '') == ARGV[1] and (stored[2] or '') == ARGV[2]
+local is_known = (stored[1] or '') == KNOWN_META and (stored[2] or '') == KNOWN_LEGACY
 
 -- Returns { meta, legacy meta, flag, { field, value, ... } or Redis' error message }, with '' for the message's value.
 local function snapshot()
@@ -25,10 +25,10 @@ end
 
 -- Writes the new meta. Without `seconds` it has no TTL.
 local function write_meta(seconds)
-  if ARGV[3] == '' then return end
+  if NEW_META == '' then return end
   -- Fails for another program's key, which SET would overwrite.
   if not stored[1] then redis.call('STRLEN', META) end
-  if seconds then redis.call('SET', META, ARGV[3], 'EX', seconds) else redis.call('SET', META, ARGV[3]) end
+  if seconds then redis.call('SET', META, NEW_META, 'EX', seconds) else redis.call('SET', META, NEW_META) end
 end
 
 -- The meta of a kept job has no TTL, like its record.
