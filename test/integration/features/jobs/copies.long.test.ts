@@ -317,6 +317,15 @@ describe('a copy is parked', () => {
     expect(did).toEqual(['pay 0']);
   });
 
+  test('and dropped if the message of the job waits in another queue', async () => {
+    await betweenCycles();
+    await send();
+    await parked();
+    await waitOut();
+    await dropped();
+    expect([did, await app.broker.command('LLEN', 'other')]).toEqual([['pay 0'], 1]);
+  });
+
   test('and takes over if the message of the job is lost', async () => {
     await betweenCycles();
     await app.broker.command('DEL', 'other');
