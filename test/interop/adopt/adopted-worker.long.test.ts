@@ -213,5 +213,6 @@ def mail(): pass
     (where) => `The worker of ${where} does not consume mails. Give it the options -Q 'big files,mails' -n node@%h\n`,
   );
   expect(await move('shop.mail')).toContain(warnings.join(''));
-  expect((await project.celeriac(['init'])).stdout).toContain(warnings.join(''));
+  for (const command of [['init'], ['adopt', 'shop', '--python', interpreter, '--check']])
+    expect((await project.celeriac(command)).stdout).toContain(warnings.join(''));
 });
