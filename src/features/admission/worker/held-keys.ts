@@ -16,7 +16,7 @@ const idOf = (name: string, tag: string): string => JSON.stringify([name, tag]);
 const recordOf = (id: string): [name: string, tag: string] => JSON.parse(id) as [string, string];
 
 export class HeldKeys implements OwnedResources {
-  readonly #channel: Pick<Channel, 'redis' | 'reconnects'>;
+  readonly #channel: Pick<Channel, 'redis' | 'reconnects' | 'hasLost'>;
   readonly #keys: BrokerKeys;
   /** `reconnects` is the channel's count when the key was acquired. */
   readonly #held = new TransientMap<Request, { call: UniqueCall; readonly reconnects: number }>();
@@ -29,7 +29,7 @@ export class HeldKeys implements OwnedResources {
   /** The channel's count of reconnects when the last complete scan began. */
   #scannedAt = 0;
 
-  constructor(channel: Pick<Channel, 'redis' | 'reconnects'>, keys: BrokerKeys) {
+  constructor(channel: Pick<Channel, 'redis' | 'reconnects' | 'hasLost'>, keys: BrokerKeys) {
     this.#channel = channel;
     this.#keys = keys;
   }
@@ -84,6 +84,8 @@ export class HeldKeys implements OwnedResources {
       const { key: name, id, tag, isUntilStarted } = held.call;
       const isLost = held.reconnects !== this.#channel.reconnects && missing.has(idOf(name, tag));
       if (!isLost || !request.isRunning || isUntilStarted) return;
+      // The worker that has taken over the message has got the key, and may have released it.
+      if (!request.isAcknowledged && this.#channel.hasLost(request.delivery)) return;
       const { custom } = request.headers;
       const isIntermediate = isIntermediatePart(custom, id, name);
       const running = { id, queue: request.delivery.queue, sentAt: textOrNull(custom[SENT_AT]), isIntermediate };

@@ -1,6 +1,7 @@
 /** Tasks with steps and lists during an outage of Redis. The backend gives up at once here, instead of after 19 seconds. */
 import { expect, test } from '@jest/globals';
 import { PROGRESS } from '../../../../src/backend/redis/scripts.ts';
+import { RECORDED_UNIQUE } from '../../../../src/features/admission/unique/scripts.ts';
 import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
@@ -141,6 +142,27 @@ test('a result that was stuck in the network does not replace that of the run th
   expect((await manager.getJob(result.id)).steps?.map(({ name }) => name)).toEqual(['charge', 'ship', 'end']);
   await manager.sendToJob(result.id, 'end', true);
   expect(await result.get({ timeout: 60 })).toBe('b');
+});
+
+test('a run that has lost its message does not take back the unique key that its successor has released', async () => {
+  const handler = (_: TaskContext, gate: () => Promise<void>) => gate();
+  const { url, proxy, client, result, logged, openGate } = await startJob(handler, { unique: {} });
+  proxy.refuse(true);
+  const other = appOn(url);
+  other.task('job', { job: true, unique: {} }, () => 'other');
+  await testWorker(other, {
+    nodename: 'other@h',
+    queues: other.queues.select({ nodename: 'other@h', include: ['celery', 'other'] }),
+  }).start();
+  expect(await result.get({ timeout: 60 })).toBe('other');
+  const checked = proxy.hold('reply', calls(RECORDED_UNIQUE));
+  proxy.refuse(false);
+  await logged('rejoining');
+  (await checked).pass();
+  // The next check begins when the last one has made its corrections.
+  (await proxy.hold('command', calls(RECORDED_UNIQUE))).pass();
+  expect(await (await client.sendTask('job', { queue: 'other' })).get({ timeout: 60 })).toBe('other');
+  openGate();
 });
 
 test('a run stores its steps although an earlier run had a faster clock', async () => {
