@@ -28,7 +28,7 @@ import { testWorker } from '../../../support/worker.ts';
 
 const ID = 'the-job';
 const DAY = 86_400;
-const SCRIPTS = [CREATE, REGISTER, SNAPSHOT, START, SET_FIELDS, SET_META, SHELVE, END, PROGRESS];
+const SCRIPTS = [CREATE, REGISTER, SNAPSHOT, START, SET_FIELDS, SET_RUN_FIELDS, SET_META, SHELVE, END, PROGRESS];
 const server = useRedis();
 let url: string;
 let redis: RedisPort;
@@ -66,7 +66,7 @@ const meta = async () => JSON.parse(String(await redis.command('GET', keys.meta(
 const field = (name: string) => redis.command('HGET', keys.record(ID), name);
 const reaches = (status: string) =>
   until(status, async () => (await redis.command('ZSCORE', keys.index('status', status), ID)) !== null);
-const RUN = ['job-start', 'job-set-fields', 'job-end'];
+const RUN = ['job-start', 'job-set-run-fields', 'job-end'];
 
 test('a job that is sent as a task is registered, started, marked as succeeding and ended in one call each', async () => {
   await start();
@@ -112,7 +112,7 @@ test.each([
   await send();
   await reaches('completed');
   await until('the ack', async () => (await redis.command('EXISTS', 'unacked')) === 0);
-  expect(sent).toEqual(['job-register', 'job-start', ...progressCalls(3 * count), 'job-set-fields', 'job-end']);
+  expect(sent).toEqual(['job-register', 'job-start', ...progressCalls(3 * count), 'job-set-run-fields', 'job-end']);
   expect(await redis.command('EXISTS', keys.checkpoint(ID), keys.results(ID))).toBe(0);
 });
 
@@ -126,7 +126,7 @@ test('steps that run side by side share their calls, although their results pass
   );
   await send();
   await reaches('completed');
-  expect(sent).toEqual(['job-register', 'job-start', ...progressCalls(3), 'job-set-fields', 'job-end']);
+  expect(sent).toEqual(['job-register', 'job-start', ...progressCalls(3), 'job-set-run-fields', 'job-end']);
 });
 
 test.each([

@@ -155,7 +155,7 @@ export interface End {
   /** The call that has ended, if it is known. A success leaves the progress of other calls with the same id. */
   readonly call?: string | undefined;
   /** Ends the job only if it still has this carrier. '' stands for a job that has neither started nor paused. */
-  readonly ifCarrier?: string;
+  readonly ifCarrier?: string | undefined;
 }
 
 export const END = defineScript({
