@@ -7,7 +7,7 @@ import type { Ending, HookFailure } from '../../tasks/hooks.ts';
 import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
 import type { Settled } from '../../tasks/tracing/instrument.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
-import type { Ownership } from '../gates/ownership.ts';
+import type { GateResult } from '../request/gate-result.ts';
 import type { Request } from '../request/request.ts';
 import type { TaskEvents, ReceivedEventHeaders } from '../reporting/task-events.ts';
 import type { FollowUps } from '../canvas/follow-ups.ts';
@@ -32,7 +32,8 @@ export interface SettlementPorts {
   /** Publishes the message of the next attempt. */
   readonly sendRetry: (request: Request, outcome: RetryOutcome) => Promise<ReceivedEventHeaders>;
   readonly features: Features;
-  readonly ownership: Pick<Ownership, 'check'>;
+  /** Asked before a request ends without a run (../gates/ownership.ts). */
+  readonly ownership: { check(request: Request): GateResult };
   readonly observer?: TaskObserver | undefined;
   /** Handles callbacks, errbacks, chains and chords. */
   readonly followUps: FollowUps;

@@ -11,6 +11,7 @@ import {
   END,
   REGISTER,
   SET_META,
+  SET_RUN_FIELDS,
   SNAPSHOT,
   START,
 } from '../../../../src/features/jobs/store/access/transition-scripts.ts';

@@ -1,5 +1,5 @@
--- Keeps a suspended job in the index sets of its waits: one for each kind of wait, and one for each step's name.
--- They are derived from the record's field `waiting` (../format/job-waiting.ts). keys.ts names the sets, which begin with `prefix`.
+-- Keeps a suspended job in the index sets of its waits: one for each kind of wait, and one for each step's name. They are
+-- derived from the record's field `waiting` (../format/job-waiting.ts). keys.ts names the sets, which begin with `prefix`.
 
 -- Returns the names of the sets for a value of that field, as the keys of a table.
 local function wait_sets(prefix, text)
