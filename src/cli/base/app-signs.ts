@@ -1,5 +1,5 @@
 /**
- * Tells a celeriac app from a module that only has its name, such as a to-do list in `src/tasks.ts`. It reads the source,
+ * Tells a celeriac app from a module that only has its name, such as a to-do list. It reads the source,
  * because importing an unknown module could start a server, and fails before the project's packages are installed.
  */
 import { readFileSync, statSync } from 'node:fs';

@@ -10,7 +10,7 @@ export interface KnownJob extends MetaTexts {
   readonly startedAt: string | null;
   /** True if the record has a message, and not that of a call that has ended. */
   readonly hasMessage: boolean;
-  /** The job's carrier as it is stored (carrier.ts). Set only by a read. */
+  /** The job's carrier as it is stored (../format/carrier.ts). Set only by a read. */
   readonly carrier?: string | undefined;
 }
 

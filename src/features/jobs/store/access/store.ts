@@ -103,7 +103,7 @@ export class JobStore {
   }
 
   /**
-   * Returns the job's original message, or null if it was not stored. To continue a job, use current-call.ts.
+   * Returns the job's original message, or null if it was not stored. To continue a job, use ../resumes/current-call.ts.
    * @throws DecodeError if the message is corrupt
    */
   async message(id: string): Promise<MessageRecord | null> {

@@ -110,7 +110,7 @@ export interface Carrying {
   readonly expected: string;
   /** True for a first attempt that is no replacement. */
   readonly isFirst: boolean;
-  /** The serialized message if it is a replacement, and so becomes the job's current call (current-call.ts). */
+  /** The serialized message if it is a replacement, and so becomes the job's current call (../resumes/current-call.ts). */
   readonly replacement: string | null;
 }
 

@@ -9,7 +9,7 @@
  *                                them without the results
  *   celeriac:result:<name>       the result of a finished step. Empty for `undefined`
  *   celeriac:<note>:<name>       what a later run must know of a step besides its result: see StepNotes
- *   celeriac:value:<name>        a value that was sent to the job, as JSON (job-values.ts)
+ *   celeriac:value:<name>        a value that was sent to the job, as JSON (../lifecycle/job-values.ts)
  *   celeriac:arrival:<name>      when that value came, in Unix milliseconds. Negative if no step was waiting for it. Release 1.3.0
  *                                stores none in that case
  *   celeriac:values              the number of those values

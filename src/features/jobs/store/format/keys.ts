@@ -126,7 +126,7 @@ export class JobKeys {
   /**
    * Returns the key of an index set, which contains job ids scored by creation time. There is a set of `all` jobs, and
    * one per `status`, `type`, `user` and `task`. Suspended jobs are also in one per kind of their `waits`, and one per name
-   * of a waiting `step` (wait-index.ts). The other keys are:
+   * of a waiting `step` (../access/wait-index.ts). The other keys are:
    *
    * - `stopping`: set of the jobs that were canceled but may still be running.
    * - `has-tasks`: marker that the per-task sets are complete. Older releases do not write those sets.

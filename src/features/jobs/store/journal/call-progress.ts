@@ -1,4 +1,4 @@
-/** Reads and writes the checkpoint and the journal of one call (backend/progress.ts, call.ts). */
+/** Reads and writes the checkpoint and the journal of one call (backend/progress.ts, ../format/call.ts). */
 import {
   applyToProgress,
   type ProgressAction,
