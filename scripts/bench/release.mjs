@@ -9,8 +9,8 @@ import { inCache, inRoot } from '../bootstrap/paths.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { projectRoot, workers } from './places.mjs';
 
-/** The release that the current code is compared with: 1.3.0. */
-export const RELEASE = 'bd86fb1c';
+/** The release that the current code is compared with: 1.3.1. */
+export const RELEASE = '909c9cf1';
 export const releaseRoot = inCache('bench', RELEASE);
 
 const SOURCES = ['src', 'scripts', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
