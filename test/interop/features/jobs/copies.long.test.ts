@@ -91,17 +91,22 @@ def hand_over():
     return 'from Python'
 app.worker_main(['worker', '-P', 'solo', '-Q', 'python', '-l', 'info', '--without-mingle', '--without-gossip'])`;
 
-test('a call after a Python worker has completed the job runs at once, and repeats its steps', async () => {
+test.each<[string, () => Promise<unknown>, number]>([
+  ['repeats its steps', async () => undefined, 2],
+  ['repeats its steps once a manager has closed the record', () => manager.listJobs({ status: 'running' }), 2],
+  // Without the result, nothing shows that the job has succeeded, instead of having failed or lost its message.
+  ['keeps its steps if the result was forgotten', () => app.asyncResult(ID).forget(), 1],
+])('a call after a Python worker has completed the job runs, and %s', async (_, between, loads) => {
   await startWorker({ broker }, { app: module });
   const env = { ...process.env, INTEROP_BROKER: broker, INTEROP_BACKEND: broker, PYTHONPATH: pythonFolder };
-  await launch(findPython() as string, ['-c', PYTHON_TASKS], env, / ready\./u);
-  for (const count of [1, 2, 3]) {
-    await app.asyncResult(ID).forget();
-    expect(await (await app.sendTask('cycles.hand_over', { taskId: ID })).get({ timeout: 60 })).toBe('from Python');
-    expect(await did()).toHaveLength(count);
-    // The manager closes the record before the last call.
-    if (count === 2) await manager.listJobs({ status: 'running' });
-  }
+  const other = await launch(findPython() as string, ['-c', PYTHON_TASKS], env, / ready\./u);
+  const send = () => app.sendTask('cycles.hand_over', { taskId: ID });
+  expect(await (await send()).get({ timeout: 60 })).toBe('from Python');
+  await drained();
+  await between();
+  await send();
+  await until('the second retry', () => other.output().match(/\] succeeded in/gu)?.length === 2);
+  expect(await did()).toHaveLength(loads);
 });
 
 test('a job is not repeated if the Python task that it replaces runs twice', async () => {
