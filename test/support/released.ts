@@ -31,7 +31,6 @@ export const RELEASES = [
   'b2a4dc2',
   'd65e2d8',
   '054f7bd',
-  '8cd0c05',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
