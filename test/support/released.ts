@@ -31,6 +31,7 @@ export const RELEASES = [
   'b2a4dc2',
   'd65e2d8',
   '054f7bd',
+  'e7a9ab2',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
