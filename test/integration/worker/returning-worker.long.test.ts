@@ -226,9 +226,16 @@ async function play(
       const result = await app.asyncResult(idOf(work)).get({ timeout: 60 });
       expect([work.label, result]).toEqual([work.label, 'second']);
     }
+    // Either worker may end a job that has started during the cut, but it must end well.
+    const started = all.filter((work) => work.task.startsWith('job') && !excused.has(work) && hasStartedInCut(work));
+    for (const work of started) {
+      if (work.waitsFor === 'approval') await manager.sendToJob(idOf(work), 'approval');
+      expect(['first', 'second']).toContain(await app.asyncResult(idOf(work)).get({ timeout: 60 }));
+    }
     // Any errback is ahead of this task in the queue.
     await ping('celery');
     expect(await second.stop()).toBe(0);
+    expect(started.filter((work) => count('undoes', work) > 0)).toEqual([]);
     for (const work of checked) {
       const steps = work.task.endsWith('with steps') ? 1 : 0;
       const counts = ['charges', 'ships', 'undoes'].map((action) => count(action, work));
