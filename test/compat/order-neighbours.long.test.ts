@@ -68,9 +68,9 @@ const missing = await whyNotReleased(...WITH_ORDER);
       await leaving.kill();
       writeFileSync(gate, '');
       const [retry] = (await redis.command('ZRANGE', 'celeriac:parked:celery', 0, 0)) as [string];
-      await redis.transaction(
-        ['celeriac:parked:celery', 'unacked_index'].map((key) => ['ZADD', key, Date.now() / 1000, retry]),
-      );
+      // The parked set owns the message only while both scores are equal.
+      const now = Date.now() / 1000;
+      await redis.transaction(['celeriac:parked:celery', 'unacked_index'].map((key) => ['ZADD', key, now, retry]));
       await Promise.all(sent.map((result) => result.get({ timeout: 60 })));
 
       // A key's first task kept its permit throughout. Only those sent while both versions ran may have swapped.
