@@ -49,6 +49,14 @@ app.task('jobs.steps', { bind: true }, async (task, name, count, resume_from = n
   }, { every: 1 });
   return count;
 });
+app.task('jobs.paced', { bind: true }, async (task, count, resume_from = null) => {
+  const { redis } = await app.backend();
+  await task.processWithCheckpoints(Array.from({ length: count }, (_, i) => i), async (item) => {
+    await note('done:paced', item);
+    // Each item ends only when the test allows it.
+    while (Number(await redis.command('GET', 'allowed')) <= item);
+  }, { every: 1 });
+});
 app.task('jobs.seesPause', { bind: true, job: true }, async (task, name) => {
   const key = 'sees-pause:' + name;
   if ((await note(key, 'run')) > 1) return 'ran on';
@@ -321,15 +329,19 @@ test('a job that is cancelled while it is pausing stays cancelled, and fails its
 });
 
 test('a job processes each item once despite 20 rapid pauses and resumes', async () => {
-  const first = await manager.createJob('jobs.steps', { args: ['at-once', 60] });
+  const first = await manager.createJob('jobs.paced', { args: [21] });
   let id = first;
   for (let pauses = 1; pauses <= 20; pauses += 1) {
-    await until('it to go on', async () => (await length('done:at-once')) >= pauses);
+    await until('it to go on', async () => (await length('done:paced')) >= pauses);
     await manager.pauseJob(id);
+    await port.command('INCR', 'allowed');
+    // Every other resume races with the item's end, and usually withdraws the pause.
+    if (pauses % 2 === 0) await untilStatus(id, 'paused');
     id = await manager.resumeJob(id);
   }
+  await port.command('INCR', 'allowed');
   await Promise.all([untilStatus(id, 'completed'), untilStatus(first, 'completed')]);
-  expect(await length('done:at-once')).toBe(60);
+  expect(await port.command('LRANGE', 'done:paced', 0, -1)).toEqual(Array.from({ length: 21 }, (_, i) => String(i)));
 });
 
 test('a repeated pause is rejected after a concurrent cancel, and takes effect after a concurrent resume', async () => {
