@@ -125,11 +125,11 @@ async function play(
         },
       },
     );
-  const firstArgs = ['-P', pool, '-c', String(running.length), '-Q', 'celery,first'];
-  const [first, second] = await Promise.all([
-    start('first', cut === 'frozen' ? broker : proxy.url, 2, firstArgs),
-    start('second', broker, 600, ['-P', 'async', '-Q', 'second']),
-  ]);
+  // Only a worker that knows that it is alone prefetches a short queue, and the frozen second worker answers no query.
+  // So the first one asks before the second exists, and does not hear it join.
+  const firstArgs = ['-P', pool, '-c', String(running.length), '-Q', 'celery,first', '--without-gossip'];
+  const first = await start('first', cut === 'frozen' ? broker : proxy.url, 2, firstArgs);
+  const second = await start('second', broker, 600, ['-P', 'async', '-Q', 'second']);
   // On a busy machine, the short lease may expire before the cut. The second worker must not notice that.
   await second.kill('SIGSTOP');
 
