@@ -97,7 +97,10 @@ describe('due entries', () => {
 
   test('the first due task is sent alone, and the rest concurrently once the broker has accepted it', async () => {
     const names = ['a', 'b', 'c', 'd'];
+    const proxy = await Proxy.start(url);
     const scheduler = await opened({
+      brokerUrl: proxy.url,
+      redbeatRedisUrl: url,
       beatSchedule: Object.fromEntries(names.map((name) => [name, every(4, name)])),
     });
     await scheduler.tick();
@@ -105,7 +108,12 @@ describe('due entries', () => {
     const heard: string[] = [];
     onCleanup(signals.beforeTaskPublish.connect(({ sender }) => heard.push(`send ${sender}`)));
     onCleanup(signals.afterTaskPublish.connect(({ sender }) => heard.push(`sent ${sender}`)));
-    expect(await scheduler.tick()).toBe(4);
+    const second = proxy.hold('command', (command) => command.some((word) => word.includes('"task": "b"')));
+    const tick = scheduler.tick();
+    const held = await second;
+    await until('the last send to begin while the second waits', () => heard.includes('send d'));
+    held.pass();
+    expect(await tick).toBe(4);
     // Concurrent sends reach Redis in order, but those that share a batch are confirmed together.
     expect([...heard.slice(0, 5), ...heard.slice(5).toSorted()].join()).toBe(
       'send a,sent a,send b,send c,send d,sent b,sent c,sent d',
