@@ -80,6 +80,8 @@ describe('the recorded durations of test files', () => {
   const quick = (STATIC_SECONDS + estimateWallTime(secondsOf('quick'), 3)) / 60;
   /** A fresh clone installs and builds first. */
   const INSTALL_MINUTES = 2;
+  /** The machine of `.ci/run` has slower cores. It took 56.7 minutes for an estimate of 40.7. */
+  const SLOWDOWN = 1.4;
 
   /** A sum says nothing if over 2% of the files are missing from it. CONTRIBUTING.md says how to record them. */
   function expectRecorded(): void {
@@ -94,7 +96,8 @@ describe('the recorded durations of test files', () => {
   });
   test('keep .ci/run within 50 minutes', () => {
     expectRecorded();
-    expect(INSTALL_MINUTES + quick + estimateWallTime(secondsOf('long'), 3) / 60).toBeLessThan(50);
+    const minutes = INSTALL_MINUTES + quick + estimateWallTime(secondsOf('long'), 3) / 60;
+    expect(minutes * SLOWDOWN).toBeLessThan(50);
   });
   test('make the runner start files without a recorded duration first, and then the slowest', () => {
     const known = durations.toSorted(([, a], [, b]) => a - b).map(([file]) => ({ path: join(process.cwd(), file) }));
