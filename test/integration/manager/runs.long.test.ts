@@ -335,7 +335,7 @@ test('a job processes each item once despite 20 rapid pauses and resumes', async
     await until('it to go on', async () => (await length('done:paced')) >= pauses);
     await manager.pauseJob(id);
     await port.command('INCR', 'allowed');
-    // Every other resume races with the item's end, and usually withdraws the pause.
+    // An even pause stops the job. After an odd one, the resume races with the item's end.
     if (pauses % 2 === 0) await untilStatus(id, 'paused');
     id = await manager.resumeJob(id);
   }
