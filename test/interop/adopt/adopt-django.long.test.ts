@@ -8,6 +8,19 @@ const server = useRedis();
 
 const versions = (['today', '5.6'] as const).filter((version) => findPython(version) !== undefined);
 
+/** Calls the guide's `publish` inside a transaction, and counts the sent tasks before and after the commit. */
+const PUBLISHING = `from types import SimpleNamespace
+from celery.signals import after_task_publish
+from django.db import transaction
+from shop.photos import publish
+sent = []
+after_task_publish.connect(lambda sender, **_: sent.append(sender), weak=False)
+with transaction.atomic():
+    publish(SimpleNamespace(path="b.png", save=lambda: None))
+    before = len(sent)
+print(f"sent: {before}, then {len(sent)}")
+`;
+
 test.each<CeleryVersion>(versions)(
   'following the Django guide leads from `celeriac adopt` to a running migrated task, with Celery %s',
   async (version) => {
@@ -46,6 +59,9 @@ CELERY_RESULT_BACKEND = "django-db"
     const rows =
       'from django_celery_results.models import TaskResult as T; print(*T.objects.values_list(\\"status\\"))';
     expect(await type(project, `python manage.py shell -c "${rows}"`)).toContain("('SUCCESS',)\n");
+    project.write('shop/photos.py', block(/^# shop\/photos\.py/u));
+    project.write('publishing.py', PUBLISHING);
+    expect(await type(project, 'python manage.py shell -c "import publishing"')).toContain('sent: 0, then 1\n');
     expect(await worker.stop()).toBe(0);
     expect(worker.output()).not.toMatch(/WARNING|ERROR/u);
 

@@ -24,9 +24,10 @@ app = Celery('shop', broker='redis://127.0.0.1:1/0', backend='${backend}')
 ${more}`,
   );
   const { settings, variables, findings } = adopt(inspectPythonApp('shop', findPython() as string));
+  // Every Django app gets the note about sending on commit.
   const listed = (blocks: boolean): string[] =>
     findings
-      .filter((each) => isBlocker(each) === blocks)
+      .filter((each) => each.kind !== 'commit' && isBlocker(each) === blocks)
       .map(({ subject, details }) => `${subject}: ${details.join(', ')}`);
   return { ...settings, ...variables, blockers: listed(true), notes: listed(false) };
 }

@@ -105,6 +105,13 @@ def describe_task(task, app, settings, found):
     }
 
 
+def advise_sending_on_commit(found):
+    """Adds one note for any Django app. Whether a call runs inside a transaction cannot be read from its source."""
+    settings = getattr(sys.modules.get("django.conf"), "settings", None)
+    if settings is not None and settings.configured:
+        found("commit", "transaction.on_commit")
+
+
 # Routes
 
 
@@ -213,6 +220,7 @@ def main(answer):
     names = sorted(name for name in app.tasks if not name.startswith("celery."))
     tasks = [describe_task(app.tasks[name], app, settings, found) for name in names]
     find_worker_code(app, found)
+    advise_sending_on_commit(found)
     add_header_settings(app, settings, found)
     # Before the tasks are routed, which declares further queues.
     find_health_check(app, found)
