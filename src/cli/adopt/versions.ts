@@ -62,6 +62,5 @@ export function uncallableTasks(app: PythonApp): Finding[] {
   const { settings, tasks } = app;
   const ignoring = tasks.filter(({ options }) => options['ignore_result'] ?? settings['task_ignore_result']);
   if (ignoring.length === 0 || !settings['result_backend'] || !isBefore(app, '5.7')) return [];
-  const subject = isBefore(app, '5.6.3') ? 'ignore_result' : 'ignore_result, if the task retries';
-  return [{ kind: 'uncallable', subject, details: ignoring.map(({ name }) => name) }];
+  return [{ kind: 'uncallable', subject: 'ignore_result', details: ignoring.map(({ name }) => name) }];
 }

@@ -91,7 +91,7 @@ test.each([
 test.each([
   ['5.6.2', false, [{ subject: 'ignore_result', details: ['ignores'] }]],
   ['5.5.3', true, [{ subject: 'ignore_result', details: ['ignores', 'plain'] }]],
-  ['5.6.3', false, [{ subject: 'ignore_result, if the task retries', details: ['ignores'] }]],
+  ['5.6.3', false, [{ subject: 'ignore_result', details: ['ignores'] }]],
   ['5.7.0', true, []],
 ])(
   'with Celery %s and task_ignore_result %s, the tasks that task.call cannot wait for are named',
