@@ -367,8 +367,8 @@ export class JobManager {
   }
 
   /**
-   * Returns the checkpoint from which the job would be resumed. `data` is null if the job has saved no checkpoint or no
-   * longer needs it.
+   * Returns the job's checkpoint, without its steps or the lists inside them. `data` is null if the job has saved no
+   * checkpoint or no longer needs it.
    *
    * @throws JobNotFoundError if the job does not exist.
    * @throws JobConflictError if the checkpoint cannot be parsed.

@@ -125,7 +125,9 @@ export const CheckpointDocument = z
   .object({
     job_id: z.string(),
     saved_at: nullableString,
-    data: z.unknown().describe('What the task saved; null if there is nothing'),
+    data: z
+      .unknown()
+      .describe('What the task saved; null if there is nothing. Steps, and lists inside steps, are not included'),
   })
   .meta({ id: 'JobCheckpoint' });
 
