@@ -11,6 +11,7 @@ import { RELEASE_LOCK } from '../../redis/scripting/lock.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { EntryReader, EntryReport } from '../holding/entries.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import { leaseClock } from './lease-clock.ts';
 import { Leases } from './leases.ts';
 import { DEAD_LETTER_LISTED, RESTORE_LISTED } from './scripts.ts';
 import { commandEvenIfFull } from '../../redis/memory/forced-writes.ts';
@@ -61,7 +62,7 @@ export class VisibilitySweep {
     const { redis, keys, visibilityTimeoutSeconds, limit } = this.#options;
     // Messages taken before `ceiling` have exceeded the visibility timeout. Use this machine's clock rather than
     // Redis's, as kombu does, because Python workers timestamp their messages with their own clocks.
-    const ceiling = Date.now() / 1000 - visibilityTimeoutSeconds;
+    const ceiling = leaseClock() / 1000 - visibilityTimeoutSeconds;
     const range = limit === null ? [] : ['LIMIT', 0, limit];
     const listed = (await redis.command(
       'ZRANGEBYSCORE',

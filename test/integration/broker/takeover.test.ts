@@ -1,5 +1,5 @@
 /** A worker keeps its lease, learns which messages it has lost, and clears records that have no message to restore. */
-import { beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { Delivery } from '../../../src/broker/holding/delivery.ts';
 import { EntryReader } from '../../../src/broker/holding/entries.ts';
@@ -78,6 +78,17 @@ test('the visibility sweep removes an index entry that has no message, and resto
   await until('the index is empty', async () => (await redis.command('EXISTS', keys.unackedIndex)) === 0);
   expect(await redis.command('LLEN', 'other')).toBe(1);
   expect(await redis.command('EXISTS', keys.quarantine)).toBe(0);
+});
+
+test("the visibility sweep restores no message for a test's fake date", async () => {
+  await redis.command('HSET', keys.unacked, 'old', `[${envelope()}, "", "old"]`, 'new', `[${envelope()}, "", "new"]`);
+  await redis.command('ZADD', keys.unackedIndex, 1, 'old', Date.now() / 1000, 'new');
+  const realNow = Date.now;
+  const now = jest.spyOn(Date, 'now').mockImplementation(() => realNow() + 86_400_000);
+  onCleanup(() => now.mockRestore());
+  await testChannel(url, { unackedRestoreIntervalSeconds: 0.1, unackedMutexExpireSeconds: 1 }).channel.start();
+  await until('the sweep', async () => (await redis.command('LLEN', 'old')) === 1);
+  expect(await redis.command('HKEYS', keys.unacked)).toEqual(['new']);
 });
 
 test('undoing an early ack that has failed pushes no copy, because the message may still be in unacked', async () => {

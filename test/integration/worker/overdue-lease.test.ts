@@ -1,5 +1,5 @@
 /** A worker whose messages no other worker has recovered drops none of them, whatever has happened to its lease. */
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { RENEW } from '../../../src/broker/leases/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
@@ -148,4 +148,23 @@ test('a cold stop ends while the outcome of a job waits for an unreachable Redis
   await worker.stop('cold');
   expect(ran).toEqual(['held']);
   expect(await redis.command('HLEN', keys.unacked)).toBe(ALL.length);
+});
+
+test("a test's fake date does not hold back the outcome of a job", async () => {
+  const url = server.freshDb();
+  const proxy = await Proxy.start(url);
+  const app = autoClose(new Celeriac('dated', { brokerUrl: proxy.url, resultBackend: url, celeriacLeaseSeconds: 600 }));
+  app.configure({ logger: keepingLogger() });
+  const realNow = Date.now;
+  onCleanup(() => void jest.restoreAllMocks());
+  const job = app.task('remind', { job: true }, () => {
+    // A renewal under the fake date would hide the fault.
+    proxy.fail(calls(RENEW));
+    jest.spyOn(Date, 'now').mockImplementation(() => realNow() + 86_400_000);
+  });
+  autoClose(await startTestWorker(app));
+  const result = await job.delay();
+  await until('the fake date', () => Date.now !== realNow, Infinity);
+  await until('the result', async () => (await result.state()) === 'SUCCESS');
+  expect(Date.now() - realNow()).toBeGreaterThan(86_000_000);
 });

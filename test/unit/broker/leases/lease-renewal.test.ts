@@ -21,7 +21,7 @@ async function renew(replies: { seconds: number; lost?: string[] }[]) {
   };
   const lease = { instance: 'i', held: 'held', member: 'member', answers: 'answers', consumers: [] };
   const config = { keys: new BrokerKeys(), lease, leaseSeconds: LEASE_SECONDS, confirmed };
-  await new LeaseRenewal({ run } as unknown as RedisPort, config, (report) => reports.push(report)).renew();
+  await new LeaseRenewal({ run } as unknown as RedisPort, config, (report) => reports.push(report), Date.now).renew();
   return { calls, reports, confirmedAtMs: Number(confirmed[0]) };
 }
 
@@ -37,4 +37,11 @@ test('a renewal that finds lost messages reports them, and does not make the lea
   const { reports, confirmedAtMs } = await renew([{ seconds: 0, lost: ['tag'] }]);
   expect(reports).toContainEqual({ kind: 'lost', instance: 'i', fields: ['tag'] });
   expect(confirmedAtMs).toBe(0);
+});
+
+test('the clock of leases is real, even if it is loaded under a fake date', async () => {
+  await jest.isolateModulesAsync(async () => {
+    const { leaseClock } = await import('../../../../src/broker/leases/lease-clock.ts');
+    expect(Math.abs(leaseClock() - jest.getRealSystemTime())).toBeLessThan(60_000);
+  });
 });
