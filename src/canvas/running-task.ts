@@ -37,6 +37,8 @@ export interface ReplacementHooks {
   ): Headers | undefined;
   /** Returns all headers for the task that takes over the id, given its own. */
   heirHeaders?(request: TaskRequest, own: Headers): Headers | undefined;
+  /** Returns further headers for that task, which the hook `onReplace` must neither see nor pass on. */
+  hiddenHeirHeaders?(request: TaskRequest): Headers | undefined;
 }
 
 export interface RunningTaskPorts {
@@ -73,6 +75,7 @@ async function replace(context: TaskContext, given: unknown, { app, features }: 
     hooks?.onReplace === undefined
       ? prepared
       : await shownTo((shown) => hooks.onReplace?.(context, shown), prepared, app);
+  addHiddenHeaders(request, replacement, features);
   if (request.isEager) {
     const result = await runAsCurrent(context, () => replacement.runEagerly([], {}, {}));
     return replacedBy(await result.get());
@@ -119,6 +122,15 @@ function setHeirHeaders(request: TaskRequest, replacement: Signature, features: 
   for (const feature of features) {
     const headers = feature.heirHeaders?.(request, isObjectNotArray(options['headers']) ? options['headers'] : {});
     if (headers !== undefined) options['headers'] = headers;
+  }
+}
+
+function addHiddenHeaders(request: TaskRequest, replacement: Signature, features: readonly ReplacementHooks[]): void {
+  const options = heirOf(request.id, replacement)?.options;
+  if (options === undefined) return;
+  for (const feature of features) {
+    const [own, added] = [options['headers'], feature.hiddenHeirHeaders?.(request)];
+    if (added !== undefined) options['headers'] = { ...(isObjectNotArray(own) && own), ...added };
   }
 }
 

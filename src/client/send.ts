@@ -9,6 +9,7 @@ import { hostname } from 'node:os';
 import type { Push } from '../broker/routing/producer.ts';
 import type { Queues } from '../broker/routing/queues.ts';
 import { deliveryModeOf } from '../broker/routing/read-queue.ts';
+import { hideMark } from '../broker/routing/send-marks.ts';
 import type { Config } from '../config/config.ts';
 import { omitDefaultsIn } from '../canvas/defaults.ts';
 import { readLinks } from '../canvas/signature-errors.ts';
@@ -242,6 +243,7 @@ export class Sender {
     const { exchange, routingKey, queue } = destination;
     const { headers } = message;
     const { task, id } = headers;
+    hideMark(headers);
     const { beforeTaskPublish, afterTaskPublish } = signals;
     const announced = beforeTaskPublish.isListened
       ? await this.#emitBeforePublish(message, destination, options)
