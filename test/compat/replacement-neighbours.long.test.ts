@@ -1,0 +1,43 @@
+/** A worker dies after a job's replacement, and one of the other release, 1.3.2 or the current one, recovers the old message. */
+import { expect, test } from '@jest/globals';
+import { copyFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Celeriac, JobManager } from '../../src/index.ts';
+import { autoClose, useRedis } from '../support/fixture.ts';
+import { startWorker } from '../support/processes.ts';
+import { releasedCheckout, whyNotReleased } from '../support/released.ts';
+import { endLeases } from '../support/time-passes.ts';
+import { until } from '../support/until.ts';
+
+const RELEASE = 'e7a9ab2';
+const MODULE = join(import.meta.dirname, 'lib', 'replacing-tasks.mjs');
+const server = useRedis();
+
+async function codeOf(version: string) {
+  if (version === 'current') return { app: MODULE };
+  const checkout = await releasedCheckout(RELEASE);
+  // There, `celeriac` is the released package.
+  const app = join(checkout, 'replacing-tasks.mjs');
+  copyFileSync(MODULE, app);
+  return { checkout, app };
+}
+
+((await whyNotReleased(RELEASE)) === undefined ? test : test.skip).each([
+  ['another task', 'current', '1.3.2'],
+  ['a chain', 'current', '1.3.2'],
+  ['its own task', 'current', '1.3.2'],
+  ['its own task', '1.3.2', 'current'],
+])('a job that is replaced with %s by a worker of %s does not start over on one of %s', async (shape, first, next) => {
+  const broker = server.freshDb();
+  const app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker }));
+  const victim = await startWorker({ broker }, { ...(await codeOf(first)), env: { DIES: '1' } });
+  const result = await app.sendTask('order', { args: [shape] });
+  await victim.ended;
+  await endLeases(app.broker);
+  const survivor = await startWorker({ broker }, await codeOf(next));
+  await until('the old message to be dropped', () => survivor.output().includes('is delivered again, but'));
+  await app.control.addConsumer('later');
+  await result.get();
+  expect(await app.broker.command('LRANGE', 'did', 0, -1)).toEqual(['pay', 'ship']);
+  expect((await autoClose(new JobManager(app)).getJob(result.id)).status).toBe('completed');
+});
