@@ -34,6 +34,6 @@ test('start versions, attempts of steps, timeouts and races of format 8 are read
   expect(await runCheck('data/lifetimes.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });
 
-test('carriers, waiting copies, replacements and layouts of formats 9 and 10 are read without loss', async () => {
+test('carriers, waiting copies, replacements and layouts of formats 9 to 11 are read without loss', async () => {
   expect(await runCheck('data/copies.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });
