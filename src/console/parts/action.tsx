@@ -51,7 +51,8 @@ const notice = new Store<Notice | null>(null);
 const confirmation = new Store<Confirmation | null>(null);
 
 addEventListener('hashchange', () => {
-  if (notice.value !== null && isLasting(notice.value) && notice.value.page !== location.hash) notice.set(null);
+  // On another page, a notice would seem to be about what that page shows.
+  if (notice.value !== null && notice.value.page !== location.hash) notice.set(null);
   // The browser's Back button has left the page that the question was about.
   confirmation.set(null);
 });
@@ -228,7 +229,7 @@ export function Check(props: { of: readonly Resource<unknown>[]; isRefused?: boo
   );
 }
 
-/** True for a notice that stays until the user closes it or opens another page. Others disappear after `NOTICE_MS`. */
+/** True for a notice that stays until the user closes it or opens another page. Others also end after `NOTICE_MS`. */
 const isLasting = ({ isError, outcome }: Notice): boolean => isError || detailsOf(outcome).length > 0;
 
 function show(content: Omit<Notice, 'page'>): void {

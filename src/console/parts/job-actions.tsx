@@ -4,6 +4,7 @@ import { path, post } from '../api.ts';
 import type { ActionResult, Job } from '../documents.ts';
 import { link, route } from '../route.ts';
 import { Action, Caller, forEach } from './action.tsx';
+import { labelOfJob } from './job-parts.tsx';
 import { Menu } from './menu.tsx';
 import { awaitedValues, SendValue } from './send-value.tsx';
 
@@ -18,19 +19,21 @@ export const isActive = ({ status }: Job): boolean => ['pending', 'scheduled', '
 export const canResume = ({ status, resumed_as, restarted_as }: Job): boolean =>
   status === 'paused' || (status === 'failed' && resumed_as === null && restarted_as === null);
 
-const runner = (jobs: readonly Job[], verb: string, done: string, message: string) => (): Promise<ActionResult> =>
+/** @param outcome - the notice for a single job, after the job's name */
+const runner = (jobs: readonly Job[], verb: string, done: string, outcome: string) => (): Promise<ActionResult> =>
   forEach(
     jobs,
-    async ({ job_id: id }) => {
+    async (job) => {
+      const id = job.job_id;
       const { new_job_id: next, warnings = [] } = await post<Job>(path`jobs/${id}/${verb}`);
       if (next !== undefined && route.value.id === id) location.hash = link('jobs', next);
-      return { message: [message, ...warnings].join(' ') };
+      return { message: [`The job ${labelOfJob(job)} ${outcome}`, ...warnings].join(' ') };
     },
     { noun: 'job', done, linkTo: () => link('jobs') },
   );
 
 export function Resume({ jobs, on }: Props) {
-  const run = runner(jobs, 'resume', 'resumed', 'The job resumes from its checkpoint, and keeps its finished steps.');
+  const run = runner(jobs, 'resume', 'resumed', 'resumes from its checkpoint, and keeps its finished steps.');
   return <Action on={on} isForUsers label="Resume" run={run} />;
 }
 
@@ -43,7 +46,7 @@ export function Restart({ jobs, on, hasSavedNothing = false }: Props & { readonl
       isForUsers
       label="Restart"
       asks={`A restarted job runs again from its start, as a new job, and repeats its finished steps.${advice} The chain of a finished job does not go on after it.`}
-      run={runner(jobs, 'restart', 'restarted', 'The job was restarted.')}
+      run={runner(jobs, 'restart', 'restarted', 'was restarted.')}
     />
   );
 }
@@ -57,7 +60,7 @@ export function JobActions({ jobs, on, hasSavedNothing = false }: Props & { read
       on={on}
       isForUsers
       label="Pause"
-      run={runner(jobs, 'pause', 'told to pause', 'The job stops at its next pause point.')}
+      run={runner(jobs, 'pause', 'told to pause', 'stops at its next pause point.')}
     />
   );
   return (
@@ -76,7 +79,7 @@ export function JobActions({ jobs, on, hasSavedNothing = false }: Props & { read
             label="Cancel"
             isDangerous
             asks="A cancelled job cannot be resumed."
-            run={runner(jobs, 'cancel', 'cancelled', 'The job is cancelled.')}
+            run={runner(jobs, 'cancel', 'cancelled', 'is cancelled.')}
           />
         )}
       </Menu>

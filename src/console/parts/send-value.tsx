@@ -1,12 +1,15 @@
 /** The button with which an admin sends a value to a job, such as an approval. */
 import { useState } from 'preact/hooks';
-import { path, post } from '../api.ts';
+import { path, post, useApi } from '../api.ts';
 import type { ActionResult, Api, Job } from '../documents.ts';
 import { jsonBody } from '../json-body.ts';
-import { Action, type Values } from './action.tsx';
+import { Action, Check, Warning, type Values } from './action.tsx';
 import { labelOfJob } from './job-parts.tsx';
+import { Advice } from './sentence.tsx';
+import { argumentsOf } from './task-link.tsx';
 
 const OTHER = 'other JSON';
+const ARGUMENTS_EVERY_MS = 60_000;
 
 /** Returns the names of the job's steps that wait for a value. */
 export function awaitedValues({ status, steps, waiting }: Job): string[] {
@@ -24,7 +27,8 @@ export function SendValue({ job }: { job: Job }) {
     const body = jsonBody({ name }, { value: choice === OTHER ? json : choice });
     const { awaited, repeated } = await post<Api<'SentValueDocument'>>(path`jobs/${job.job_id}/values`, body);
     const late = awaited || repeated ? '' : ' The step no longer waits for it.';
-    return { message: `The job ${repeated ? 'already had' : 'has received'} the value for step "${name}".${late}` };
+    const verb = repeated ? 'already had' : 'has received';
+    return { message: `The job ${labelOfJob(job)} ${verb} the value for step "${name}".${late}` };
   };
   const target = names.length === 1 ? `Step "${names[0]}"` : 'The step';
   return (
@@ -34,8 +38,38 @@ export function SendValue({ job }: { job: Job }) {
       asks={`${target} goes on with this value. It cannot be changed or taken back.`}
       run={send}
     >
+      <Arguments id={job.job_id} />
       <Fields names={names} />
     </Action>
+  );
+}
+
+/** Shows the job's masked arguments, which say what the value decides. The dialog cannot be confirmed while they load. */
+function Arguments({ id }: { id: string }) {
+  const request = useApi<Api<'ArgumentsDocument'>>(path`jobs/${id}/arguments`, ARGUMENTS_EVERY_MS);
+  const { data, error } = request;
+  if (data === undefined && error !== undefined)
+    return (
+      <Warning>
+        The job's arguments could not be loaded: <Advice>{error.message}</Advice>
+      </Warning>
+    );
+  const text = data === undefined ? '' : argumentsOf(data);
+  return (
+    <Check of={[request]}>
+      {text === '' ? (
+        <p class="quiet">
+          {data?.args === null ? "The job's arguments are hidden or unknown." : 'The job has no arguments.'}
+        </p>
+      ) : (
+        <>
+          <p id="job-arguments">Arguments</p>
+          <pre role="group" aria-labelledby="job-arguments" tabIndex={0}>
+            {text}
+          </pre>
+        </>
+      )}
+    </Check>
   );
 }
 

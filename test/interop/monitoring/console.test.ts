@@ -14,6 +14,7 @@ import { taskDocument } from '../../../src/operations/history/task-document.ts';
 import { mountManager, type MountedManager } from '../../../src/express/index.ts';
 import { Celeriac, chord, crontab, JobManager, RedBeat } from '../../../src/index.ts';
 import { settingReference } from '../../../src/manager/api/setting-reference.ts';
+import { deferred } from '../../../src/util/async/deferred.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { untilRecording } from '../../support/history.ts';
@@ -354,19 +355,21 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
 
   test('an admin pauses, resumes, cancels and restarts a job', async () => {
     await operator.open(`jobs/${ids.job}`);
-    await operator.act('Pause', 'next pause point');
-    await operator.act('Resume', 'resumes from its checkpoint');
+    const named = (id: string): string => `The job catalog.import ${id.slice(0, 8)}`;
+    await operator.act('Pause', `${named(ids.job)} stops at its next pause point`);
+    await operator.act('Resume', `${named(ids.job)} resumes from its checkpoint`);
     const resumed = (await jobs.getJob(ids.job)).resumedAs ?? '';
     expect(page.url()).toContain(resumed);
-    await operator.act('Cancel', 'is cancelled', yes);
+    await operator.act('Cancel', `${named(resumed)} is cancelled`, yes);
     expect((await jobs.getJob(resumed)).status).toBe('cancelled');
-    await operator.act('Restart', 'was restarted', yes);
+    await operator.act('Restart', `${named(resumed)} was restarted`, yes);
     expect(page.url()).toContain((await jobs.getJob(resumed)).restartedAs);
   });
 
   describe('with approvals whose arguments begin alike', () => {
     const TENANT = '7c9e6679-7425-40de-944b-e07fc1f90ae7';
     const NOTE = `${HOSTILE} ${'long '.repeat(30)}end`;
+    const ARGUMENTS = /jobs\/refund-1\/arguments$/u;
     const argumentsIn = (id: string) => operator.row('Jobs', id).locator('code');
     const tooltips = (): Promise<string[]> => page.getByRole('tooltip').allInnerTexts();
     const untilTooltip = (order: number): Promise<void> =>
@@ -423,6 +426,66 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
         expect(await operator.action('Pause: refunds.approve refund-1').getAttribute('role')).toBe('menuitem');
       },
     );
+
+    test.each([
+      ['its row', 'jobs?waits_for=value', 'Send a value: refunds.approve refund-2'],
+      ['its page', 'jobs/refund-2', 'Send a value'],
+    ])("from %s, the dialog for a value shows a job's arguments, masked and escaped", async (_, fragment, button) => {
+      await operator.open(fragment);
+      await operator.choose(button);
+      const dialog = page.getByRole('dialog');
+      const text = await dialog.getByRole('group', { name: 'Arguments' }).innerText();
+      expect(text).toContain(`'order 2', {'password': '********', 'note': '${NOTE}'}`);
+      expect(await dialog.locator('img').count()).toBe(0);
+      await page.keyboard.press('Escape');
+    });
+
+    test('a value cannot be sent while the arguments load, and long ones leave the buttons on the screen', async () => {
+      await operator.open('jobs/refund-1');
+      await operator.sees('order 1');
+      const loaded = deferred<undefined>();
+      await page.route(ARGUMENTS, async (route) => {
+        await loaded.promise;
+        await route.fulfill({ json: { args: `('${'x'.repeat(4000)}',)`, kwargs: '{}' } });
+      });
+      onCleanup(() => page.unroute(ARGUMENTS));
+      await operator.choose('Send a value');
+      const submit = page.getByRole('dialog').locator('[type=submit]');
+      await operator.sees('Checking…');
+      expect(await submit.isDisabled()).toBe(true);
+      loaded.resolve(undefined);
+      await operator.inspect();
+      expect(await submit.isDisabled()).toBe(false);
+      expect((await submit.boundingBox())?.y).toBeLessThan(700);
+      await page.keyboard.press('Escape');
+    });
+
+    test.each([
+      ["The job's arguments are hidden or unknown.", 200, { args: null, kwargs: null }],
+      ['The job has no arguments.', 200, { args: '()', kwargs: '{}' }],
+      ["The job's arguments could not be loaded: Too many requests.", 429, { detail: 'Too many requests' }],
+    ])('the dialog for a value can be confirmed when it says "%s"', async (text, status, json) => {
+      await page.route(ARGUMENTS, (route) => route.fulfill({ status, json }));
+      onCleanup(() => page.unroute(ARGUMENTS));
+      await operator.open('jobs/refund-1');
+      await operator.choose('Send a value');
+      const dialog = page.getByRole('dialog');
+      await operator.sees(text, dialog);
+      await dialog.getByRole('button', { name: 'Send a value', disabled: false }).waitFor();
+      await page.keyboard.press('Escape');
+    });
+
+    test("the notice of a sent value names its job, and is gone on another job's page", async () => {
+      await jobs.createJob('refunds.approve', { jobId: 'refund-4', userId: 'bob' });
+      await operator.open('jobs/refund-4');
+      await operator.choose('Send a value');
+      await page.getByLabel('true', { exact: true }).check();
+      await page.getByRole('dialog').locator('[type=submit]').click();
+      await operator.sees('The job refunds.approve refund-4 has received the value for step "approval".');
+      await operator.open('jobs/refund-1');
+      await operator.button('Send a value: refunds.approve refund-1').waitFor();
+      expect(await page.locator('.notice').count()).toBe(0);
+    });
 
     test('an admin answers one and pauses another from the list', async () => {
       await operator.open('jobs?waits_for=value');
