@@ -5,7 +5,7 @@
  */
 import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import ts from 'typescript';
@@ -83,6 +83,23 @@ test('the examples in the docs run and print what their comments say', async () 
     options,
   );
 }, 300_000);
+
+test('an example that starts a test worker exits when its assertion fails', async () => {
+  const examples = modules.filter(({ code }) => code.includes('await startTestWorker('));
+  expect(examples.length).toBeGreaterThan(1);
+  for (const { file } of examples) {
+    // Unlike a script, a test does not end its process by throwing.
+    const failing = file.replace(/\.ts$/u, '-failing.ts');
+    const runner = file.replace(/\.ts$/u, '-runner.mjs');
+    writeFileSync(failing, readFileSync(file, 'utf8').replace('assert.equal(', 'assert.notEqual('));
+    writeFileSync(runner, `import { test } from 'node:test';\ntest(() => import(${JSON.stringify(failing)}));`);
+    const options = { cwd: folder, env: { ...process.env, NODE_OPTIONS: '' }, timeout: 60_000 };
+    await expect(run(process.execPath, ['--import', 'tsx', runner], options)).rejects.toMatchObject({
+      killed: false,
+      stdout: expect.stringContaining('ERR_ASSERTION'),
+    });
+  }
+}, 240_000);
 
 test("the tracing examples attach a worker's spans to the traces of TypeScript and Python senders", async () => {
   const env = { ...process.env, NODE_OPTIONS: `--import ${modules.find(isTracing)?.file}`, OTEL_SERVICE_NAME: 'shop' };
