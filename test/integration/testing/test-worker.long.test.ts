@@ -1,5 +1,5 @@
 /** `startTestWorker` on a real Redis, and the parts of the task API that need a running worker. */
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { join } from 'node:path';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -31,6 +31,41 @@ function newApp(settings: object = {}): Celeriac {
 async function start(app: Celeriac, options: TestWorkerOptions = {}): Promise<TestWorker> {
   return autoClose(await startTestWorker(app, options));
 }
+
+describe('under fake timers', () => {
+  afterEach(() => void jest.useRealTimers());
+
+  test.each([
+    ['async', {}],
+    ['async', { advanceTimers: true }],
+    ['solo', {}],
+  ] as const)('the %s pool is refused with %j, before anything is configured or opened', async (pool, config) => {
+    const app = newApp();
+    const configure = jest.spyOn(app, 'configure');
+    jest.useFakeTimers(config);
+    await expect(startTestWorker(app, { pool, redisUrl: server.freshDb() })).rejects.toMatchObject({
+      code: 'CELERIAC_ILLEGAL_STATE',
+      message: expect.stringMatching(/fake timers.*doNotFake.*runTask/u),
+    });
+    expect(configure).not.toHaveBeenCalled();
+  });
+
+  test.each(['threads', 'prefork'] as const)('the %s pool is not refused for a fake performance', async (pool) => {
+    const app = newApp();
+    jest.useFakeTimers({ advanceTimers: true });
+    // It gets as far as the pool, which lacks the option `module`.
+    await expect(startTestWorker(app, { pool })).rejects.toMatchObject({ code: 'CELERIAC_CONFIG' });
+  });
+
+  test('a worker runs tasks if the timers advance and performance is real', async () => {
+    const app = newApp();
+    const add = app.task('add', (a: number, b: number) => a + b);
+    jest.useFakeTimers({ advanceTimers: true, doNotFake: ['performance'] });
+    const { stop } = await start(app);
+    expect(await (await add.applyAsync({ args: [2, 2], countdown: 0.1 })).get()).toBe(4);
+    await stop();
+  });
+});
 
 describe('a worker in the test process', () => {
   test('idle() waits for all tasks and their children, and a new worker can start after stop()', async () => {
