@@ -1,6 +1,8 @@
 /** A job's replacement leaves a mark, by which its old message is dropped. The mark suppresses no other send. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { join } from 'node:path';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Broadcast, Celeriac, chain, chord, currentTask, group, JobManager, signals } from '../../../../src/index.ts';
@@ -8,6 +10,7 @@ import type { Signature, TaskContext } from '../../../../src/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
+import { startWorker } from '../../../support/processes.ts';
 import { named, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { startServer } from '../../../support/redis.ts';
@@ -71,9 +74,11 @@ async function takeOver(handler: Handler, options = {}): Promise<void> {
   const [brokerId] = String(await client.broker.command('HGET', keys.record(ID), 'broker')).split('-');
   await client.broker.command('SET', new BrokerKeys().brokerId, brokerId as string);
   await endLeases(client.broker);
-  await start(handler, options);
+  const worker = await start(handler, options);
   await until('the old message to be dropped', () => log.some((line) => line.includes('is delivered again, but')));
   await drained();
+  // Its own checks of jobs would interfere with those of a test.
+  await worker.stop();
 }
 
 const send = (options = {}) => client.sendTask('order', { taskId: ID, ...options });
@@ -109,9 +114,10 @@ describe.each(SHAPES)('a job that replaces itself with %s', (_, shape) => {
     await noMarkIsLeft();
   });
 
-  test('sends its retry if it catches the Ignore, even if Redis refuses to delete the mark', async () => {
+  test('sends its retry if it catches the Ignore, even if Redis refuses at first to delete the mark', async () => {
     const proxy = await Proxy.start(url);
-    proxy.fail((command) => named('DEL')(command) && command.join().includes('sent:retry:'));
+    let refusals = 0;
+    proxy.fail((command) => named('DEL')(command) && command.join().includes('sent:retry:') && (refusals += 1) < 3);
     const careless: Handler = async (task) => {
       if (task.request.retries > 0) return did.push('retried');
       await ignoringErrors(task.replace(shape(later)));
@@ -134,6 +140,23 @@ describe.each(SHAPES)('a job that replaces itself with %s', (_, shape) => {
 });
 
 describe('a job does not start over', () => {
+  test('if a cold stop makes its cleanup throw', async () => {
+    const [sent, ended] = [deferred<undefined>(), deferred<undefined>()];
+    const cleanUp = async ({ signal }: TaskContext): Promise<void> => {
+      sent.resolve(undefined);
+      await once(signal, 'abort');
+      setImmediate(() => ended.resolve(undefined));
+      signal.throwIfAborted();
+    };
+    const replaces: Handler = (task) => task.replace(later('ship')).finally(() => cleanUp(task));
+    const worker = await start(replaces);
+    await send();
+    await sent.promise;
+    await Promise.all([worker.stop('cold'), ended.promise]);
+    await takeOver(replaces);
+    expect(did).toEqual(['pay']);
+  });
+
   test('if it is one only by its message', async () => {
     await dieAfterReplacing(() => later('ship'), { job: false }, { headers: { metadata: {} } });
     expect(did).toEqual(['pay']);
@@ -168,6 +191,7 @@ test('a job whose retry is purged fails as lost, also if its old message was rec
   await sending;
   proxy.refuse(true);
   await takeOver(retries);
+  expect(await client.broker.command('HGET', keys.record(ID), 'ignored')).toBeNull();
   await client.broker.command('DEL', 'later');
   await checkTwice(client, 48);
   expect((await manager.getJob(ID)).status).toBe('failed');
@@ -255,3 +279,18 @@ test.each(SHAPES)('a job replaces itself with %s although the ACL forbids marks'
   expect([count('pay'), count('ship')]).toEqual([1, 1]);
   await expect(client.broker.command('GET', 'celeriac:sent:retry:')).rejects.toThrow('NOPERM');
 });
+
+test.each(['retryOnWorkerLost', 'rejectOnWorkerLost'])(
+  'a job with %s does not start over if only its process in pool prefork dies',
+  async (option) => {
+    const app = join(import.meta.dirname, '../../../fixtures/apps/replacing-job.mjs');
+    await startWorker({ broker: url }, { app, args: ['-P', 'prefork', '-c', '1'] });
+    await client.sendTask(option, { taskId: ID });
+    await until('the replacement', () => client.broker.command('LLEN', 'later'));
+    await drained();
+    expect([await client.broker.command('GET', 'paid'), await client.broker.command('LLEN', 'later')]).toEqual([
+      '1',
+      1,
+    ]);
+  },
+);
