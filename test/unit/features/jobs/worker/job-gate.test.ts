@@ -1,10 +1,15 @@
 import { expect, test } from '@jest/globals';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { RedisReplyError } from '../../../../../src/errors.ts';
 import type { StoredJob } from '../../../../../src/features/jobs/store/access/store.ts';
 import { NEW_JOB } from '../../../../../src/features/jobs/store/access/known-job.ts';
+import { ANY_CARRIER, type Runner } from '../../../../../src/features/jobs/store/access/transition-scripts.ts';
 import type { JobStart, StartResult } from '../../../../../src/features/jobs/store/access/transitions.ts';
+import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/format/keys.ts';
 import { JobGate, type JobGatePorts } from '../../../../../src/features/jobs/worker/job-gate.ts';
 import { JobRuns } from '../../../../../src/features/jobs/worker/job-runs.ts';
+import { deferred } from '../../../../../src/util/async/deferred.ts';
+import { onCleanup } from '../../../../support/cleanup.ts';
 import { keepingLogger } from '../../../../support/quiet-logger.ts';
 import { makeRequest } from '../../../worker/requests.ts';
 
@@ -12,11 +17,12 @@ const NOTHING: StoredJob = { id: '', meta: null, record: null, isFlagged: false,
 
 const started = (result: StartResult): JobStart => ({ result, known: NEW_JOB, problems: [] });
 
-/** Returns a gate with an empty job store. `store` overrides its methods. */
+/** Returns a gate with an empty job store. `store` overrides its methods, and `otherPorts` the gate's other ports. */
 function gateOn(
   { transitions, ...store }: Record<string, object>,
   instance = (): string => 'i',
   lines: string[] = [],
+  otherPorts: object = {},
 ): JobGate & { readonly runs: JobRuns } {
   const empty = {
     redis: { isReady: true },
@@ -40,6 +46,7 @@ function gateOn(
     nodename: 'node@h',
     logger: keepingLogger(lines),
     signal,
+    ...otherPorts,
   };
   const runs = new JobRuns(ports as unknown as JobGatePorts);
   return Object.assign(new JobGate(ports as unknown as JobGatePorts, runs), { runs });
@@ -103,4 +110,56 @@ test('a start that cannot be withdrawn in Redis is logged, and does not stop the
   const clearWorker = (): Promise<never> => Promise.reject(new RedisReplyError('NOPERM', 'NOPERM ...'));
   await gateOn({ clearWorker }, undefined, lines).runs.withdraw(makeRequest({ message: { id: 'j1' } }).request);
   expect(lines).toEqual(['ERROR Job j1: its state could not be recorded']);
+});
+
+test("a retry's start that arrives after a takeover does not take the job from its new worker", async () => {
+  let [carrier, isOwner] = ['first attempt', true];
+  const transitions = {
+    read: async () => ({ stored: NOTHING, known: { ...NEW_JOB, carrier } }),
+    start: async (_id: string, _known: object, _message: object, runnerOf: () => Runner): Promise<JobStart> => {
+      const expected = runnerOf().carrying?.expected ?? ANY_CARRIER;
+      // The command is held up until the lease has expired, and another worker has started the job.
+      [carrier, isOwner] = ['new worker', false];
+      if (expected !== ANY_CARRIER && expected !== carrier) return started('taken');
+      carrier = 'old worker';
+      return started('started');
+    },
+    register: async (_id: string, known: object) => known,
+  };
+  // The first arrival starts the pruning of old jobs.
+  const pruning = { keys: STANDARD_KEYS, redis: { isReady: true, command: async () => null } };
+  const stop = new AbortController();
+  onCleanup(() => stop.abort());
+  const gate = gateOn({ transitions, ...pruning }, undefined, [], {
+    signal: stop.signal,
+    upkeep: { brokerId: 'broker' },
+    // A retry is never a copy, so only the read says which carrier to expect.
+    copies: { needsVerdict: () => false, expectedCarrier: () => ANY_CARRIER },
+    ownership: { isCertain: () => isOwner, check: () => isOwner },
+  });
+  const { request } = makeRequest({ message: { retries: 1 }, options: { acksLate: true } });
+  expect(await gate.complete(request)).toBe(true);
+  expect([await gate.mayStart(request), carrier]).toEqual([false, 'new worker']);
+});
+
+// A caller that sees the result may send the next call at once. Without the mark, that call would be dropped as a copy.
+test.each(['SUCCESS', 'FAILURE'])('a %s is stored only once Redis has confirmed the end mark', async (state) => {
+  const [confirmed, events] = [deferred<unknown>(), [] as string[]];
+  const setRunFields = async (): Promise<void> => {
+    await confirmed.promise;
+    events.push('mark');
+  };
+  const backend = { fetch: async () => ({ status: 'PENDING' }) };
+  const gate = gateOn({ setRunFields }, undefined, [], { backend });
+  const { request } = makeRequest({ options: { acksLate: true } });
+  expect(await gate.mayStart(request)).toBe(true);
+  const storing = gate.runs.store(request, { taskId: request.id, state, result: null, traceback: null }, async () => {
+    events.push('result');
+    // The empty store cannot close the job.
+    gate.runs.forget(request.delivery);
+  });
+  await nextTurn();
+  confirmed.resolve(undefined);
+  await storing;
+  expect(events).toEqual(['mark', 'result']);
 });
