@@ -1,0 +1,41 @@
+/**
+ * Kills a worker after each Redis command that it sends for a call, and lets another worker take over. The call must end
+ * as it would without a crash, leave no message, and repeat no step whose outcome Redis has. The exceptions are in
+ * test/support/crash-sweep/effects.ts.
+ */
+import { beforeAll, expect, test } from '@jest/globals';
+import { LeaseManager } from '../../../../src/broker/leases/lease-manager.ts';
+import { testPort } from '../../../support/channel.ts';
+import type { Database } from '../../../support/crash-sweep/crash-run.ts';
+import { WITH_REPLACEMENT, WITHOUT_REPLACEMENT, type Kind } from '../../../support/crash-sweep/kinds.ts';
+import { sweep } from '../../../support/crash-sweep/sweep.ts';
+import { useRedis } from '../../../support/fixture.ts';
+import { releaseTest } from '../../../support/release-run.ts';
+
+const server = useRedis();
+let databases: [Database, ...Database[]];
+
+function openDatabase(): Database {
+  const url = server.freshDb();
+  return { url, redis: testPort(url) };
+}
+
+beforeAll(() => {
+  databases = [openDatabase(), ...Array.from({ length: 4 }, openDatabase)];
+  // A thread for each of the many workers would take most of the time. Their event loop renews the leases instead.
+  LeaseManager.prototype.renewInThread = () => undefined;
+});
+
+async function survivesEachCrash(_: string, kind: Kind): Promise<void> {
+  const { points, missed, late, faults } = await sweep(kind, databases);
+  expect(faults).toEqual([]);
+  // Even the shortest job is fetched, registered, started, stored and acknowledged.
+  const reached = points.filter((point) => !missed.includes(point));
+  expect(reached).toEqual(expect.arrayContaining(['fetch #1', 'job-start #1', 'progress #1', 'ack #1']));
+  expect(reached.length).toBeGreaterThan(Math.max(8, points.length / 2));
+  if (kind.followUps !== undefined || Object.values(WITH_REPLACEMENT).includes(kind)) expect(late).not.toEqual([]);
+}
+
+test.each(Object.entries(WITH_REPLACEMENT))('%s survives a crash after any command', survivesEachCrash);
+
+releaseTest.each(Object.entries(WITHOUT_REPLACEMENT))('%s survives a crash after any command', survivesEachCrash);
