@@ -61,7 +61,7 @@ describe('a job that finishes while Redis has refused writes for longer than the
     const worker = await startWorker({ broker: url }, { settings: { celeriac_lease_seconds: 1 } });
     const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
     const result = await client.sendTask('tasks.gated', { args: [gate.path], headers: { metadata: {} } });
-    await until('the job to run', gate.hasBegun);
+    await until('the job to run', () => gate.hasBegun());
     await port.command('CONFIG', 'SET', 'min-replicas-to-write', 1);
     const validLeases = () => port.command('ZCOUNT', keys.members, Date.now() / 1000, '+inf');
     await until('the lease to expire', async () => (await validLeases()) === 0);

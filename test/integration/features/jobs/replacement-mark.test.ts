@@ -61,7 +61,11 @@ async function start(handler: Handler, options = {}, settings = {}) {
 async function dieAfterReplacing(replacement: () => Signature, options = {}, call = {}): Promise<void> {
   const [proxy, sent] = [await Proxy.start(url), deferred<undefined>()];
   const replaces: Handler = (task) => task.replace(replacement());
-  const dies: Handler = (task) => replaces(task).finally(() => (proxy.refuse(true), sent.resolve(undefined)));
+  const dies: Handler = (task) =>
+    replaces(task).finally(() => {
+      proxy.refuse(true);
+      sent.resolve(undefined);
+    });
   await start(dies, options, { brokerUrl: proxy.url, resultBackend: proxy.url });
   onCleanup(() => proxy.refuse(false));
   await send(call);
