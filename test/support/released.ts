@@ -32,6 +32,7 @@ export const RELEASES = [
   'd65e2d8',
   '054f7bd',
   'e7a9ab2',
+  '41e1299',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
