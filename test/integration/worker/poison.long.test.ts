@@ -75,7 +75,8 @@ test.each([
 ])("a task's crash count rises only if its worker died unexpectedly (worker %s)", async (_how, isStopped) => {
   await client.sendTask('poison.innocent', { args: [file] });
   const worker = await start();
-  await until('it runs', () => existsSync(`${file}.innocent`));
+  // The file exists before its first line does.
+  await until('it runs', () => existsSync(`${file}.innocent`) && readFileSync(`${file}.innocent`, 'utf8') !== '');
   if (isStopped) {
     await worker.kill('SIGTERM');
     const [instance] = (await redis.command('ZRANGE', 'celeriac:members', 0, -1)) as string[];
