@@ -11,6 +11,7 @@ import redis
 import celery.contrib.pytest as contrib_pytest
 import celery.contrib.testing.worker as contrib_worker
 from celery import result, signals
+from celery.backends.redis import ResultConsumer
 from celery.worker import state
 
 from . import results
@@ -61,6 +62,18 @@ def patient_count(original, get_connection):
             time.sleep(0.05)
         return original(expected_count, redis_key=redis_key, timeout=timeout)
     return await_redis_count
+
+
+def after_subscription(original):
+    """Celery's get() sends SUBSCRIBE, and then GET on another connection without waiting for the reply.
+
+    If Redis serves the GET first, get() misses a result that is stored between the two. On loopback,
+    Redis has served the SUBSCRIBE by the time it answers a later PING.
+    """
+    def on_wait_for_pending(self, *args, **kwargs):
+        self.backend.client.ping()
+        return original(self, *args, **kwargs)
+    return on_wait_for_pending
 
 
 @pytest.fixture(scope='session')
@@ -125,6 +138,7 @@ def pytest_configure(config):
     state.revoked = Revoked()
     flush_after(result.AsyncResult, 'get')
     flush_after(result.ResultSet, 'get')
+    ResultConsumer.on_wait_for_pending = after_subscription(ResultConsumer.on_wait_for_pending)
 
 
 def read_excluded():
