@@ -102,6 +102,11 @@ export class Proxy {
     this.#isRefusing = isRefusing;
   }
 
+  /** Leads new connections to another server, like the address of a managed service. Existing connections stay open. */
+  redirect(port: number): void {
+    this.#target.port = String(port);
+  }
+
   /** Makes matching commands fail with a Redis error on all connections. Pass null to stop. */
   fail(matches: Matcher | null): void {
     this.#failing = matches;
