@@ -49,7 +49,7 @@ export interface SenderPorts {
   readonly config: () => Config;
   readonly queues: () => Queues;
   readonly routes: () => Routes;
-  readonly broker: () => Pick<Connection, 'producer' | 'bindings' | 'events'>;
+  readonly broker: () => Pick<Connection, 'producer' | 'declare' | 'events'>;
   readonly logger: () => Logger;
 }
 
@@ -253,9 +253,8 @@ export class Sender {
     const envelope = await this.#envelope(message, destination, announced);
     // Declare the target queue, which binds it to its exchange in Redis. Skip a broadcast queue: each process has its
     // own, and this sender does not consume its one, so that binding would never be removed.
-    if (queue !== undefined && queue.isBroadcast !== true && !broker().bindings.isDeclared(queue)) {
-      await broker().bindings.declare(queue);
-    }
+    const declaring = queue === undefined || queue.isBroadcast === true ? undefined : broker().declare(queue);
+    if (declaring !== undefined) await declaring;
     const { divert } = options;
     let { push } = options;
     for (const hooks of this.#hooks) push ??= hooks.pushFor?.(headers);

@@ -1,6 +1,5 @@
 /** The message of the next attempt, field by field as Celery 5.6.3 re-published it in each recorded scenario. */
 import { describe, expect, test } from '@jest/globals';
-import type { Bindings } from '../../src/broker/routing/bindings.ts';
 import type { Delivery } from '../../src/broker/holding/delivery.ts';
 import type { Producer } from '../../src/broker/routing/producer.ts';
 import { Queues } from '../../src/broker/routing/queues.ts';
@@ -133,7 +132,7 @@ async function retried(pair: Pair): Promise<Attempt> {
       routes: () => new Routes(null),
       broker: () => ({
         producer: { publish: async (sent: Envelope) => published.push(sent) > 0 } as unknown as Producer,
-        bindings: { isDeclared: () => true } as unknown as Bindings,
+        declare: () => undefined,
         get events(): never {
           throw new Error('task_send_sent_event is off');
         },

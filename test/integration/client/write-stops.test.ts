@@ -1,0 +1,93 @@
+/** While Redis refuses all writes, only the sends of a worker's tasks wait. */
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { Celeriac, JobManager } from '../../../src/index.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { testPort } from '../../support/channel.ts';
+import { autoClose, onCleanup } from '../../support/fixture.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { startServer } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+import { testWorker } from '../../support/worker.ts';
+
+const REFUSED = { status: 'rejected', reason: { reply: 'NOREPLICAS' } };
+let redis: RedisPort;
+let app: Celeriac;
+let lines: string[];
+
+beforeEach(async () => {
+  const [broker, results] = [await startServer(), await startServer()];
+  [redis, lines] = [testPort(broker.url), []];
+  app = autoClose(new Celeriac('shop', { brokerUrl: broker.url, resultBackend: results.url }));
+  app.configure({ logger: keepingLogger(lines) });
+  app.task('unique', { unique: { by: '0' } }, (key: string) => key);
+});
+
+const refuse = () => redis.command('CONFIG', 'SET', 'min-replicas-to-write', 1);
+const accept = () => redis.command('CONFIG', 'SET', 'min-replicas-to-write', 0);
+const send = (number: number, options = {}) => app.sendTask('change', { args: [number], queue: 'other', ...options });
+const sendsWait = () => until('a send to wait', () => lines.some((line) => line.includes('refuses all writes')));
+const sendEachKind = () =>
+  Promise.allSettled([
+    send(0),
+    send(0, { debounce: { key: 'k', wait: 60 } }),
+    app.sendTask('unique', { args: ['k'], queue: 'other' }),
+    autoClose(new JobManager(app)).createJob('change', { queue: 'other' }),
+  ]);
+
+async function queuedNumbers(): Promise<number[]> {
+  const messages = (await redis.command('LRANGE', 'other', 0, -1)) as string[];
+  return messages.toReversed().map((text) => Number(/"argsrepr": "\D(\d+)/u.exec(text)?.[1]));
+}
+
+async function runInTask(handler: () => Promise<unknown>) {
+  const task = app.task('sends', () => handler().then(() => null));
+  await testWorker(app).start();
+  onCleanup(accept);
+  return task.delay();
+}
+
+describe.each([
+  ['has been declared', true],
+  ['is new', false],
+])('if the queue %s', (_, isDeclared) => {
+  const declareAndRefuse = async (): Promise<void> => {
+    if (isDeclared) await send(0).then(() => redis.command('DEL', 'other'));
+    await refuse();
+  };
+
+  test('a client gets the error', async () => {
+    await declareAndRefuse();
+    expect(await sendEachKind()).toMatchObject([REFUSED, REFUSED, REFUSED, REFUSED]);
+  });
+
+  test("a program that hosts a worker gets the error, while its task's send waits", async () => {
+    const result = await runInTask(() => declareAndRefuse().then(() => send(1)));
+    await sendsWait();
+    expect(await sendEachKind()).toMatchObject([REFUSED, REFUSED, REFUSED, REFUSED]);
+    await accept();
+    await result.get();
+    expect(await queuedNumbers()).toEqual([1]);
+  });
+
+  test('later sends do not overtake those that wait', async () => {
+    const sends: Promise<unknown>[] = [];
+    const sendUntil = async (isDone: () => boolean): Promise<void> => {
+      while (!isDone()) {
+        sends.push(send(sends.length));
+        await redis.command('ECHO', 'a round trip');
+      }
+    };
+    const result = await runInTask(async () => {
+      await declareAndRefuse();
+      await sendUntil(() => sends.length === 20);
+      await sendsWait();
+      await accept();
+      let isReleased = false;
+      void sends.at(-1)?.then(() => (isReleased = true));
+      await sendUntil(() => isReleased);
+      await Promise.all(sends);
+    });
+    await result.get();
+    expect(await queuedNumbers()).toEqual([...sends.keys()]);
+  });
+});
