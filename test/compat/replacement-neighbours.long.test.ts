@@ -1,4 +1,4 @@
-/** A worker dies after a job's replacement, and one of the other release, 1.3.2 or the current one, recovers the old message. */
+/** A worker dies after a job's replacement, and one of another release recovers the old message. */
 import { expect, test } from '@jest/globals';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,30 +9,35 @@ import { releasedCheckout, whyNotReleased } from '../support/released.ts';
 import { endLeases } from '../support/time-passes.ts';
 import { until } from '../support/until.ts';
 
-const RELEASE = 'e7a9ab2';
+const COMMITS: Record<string, string> = { '1.3.2': 'e7a9ab2', '1.3.3': '222c2f3' };
 const MODULE = join(import.meta.dirname, 'lib', 'replacing-tasks.mjs');
 const server = useRedis();
 
 async function codeOf(version: string) {
   if (version === 'current') return { app: MODULE };
-  const checkout = await releasedCheckout(RELEASE);
+  const checkout = await releasedCheckout(COMMITS[version] as string);
   // There, `celeriac` is the released package.
   const app = join(checkout, 'replacing-tasks.mjs');
   copyFileSync(MODULE, app);
   return { checkout, app };
 }
 
-((await whyNotReleased(RELEASE)) === undefined ? test : test.skip).each([
-  ['another task', 'current', '1.3.2'],
-  ['a chain', 'current', '1.3.2'],
-  ['its own task', 'current', '1.3.2'],
-  ['its own task', '1.3.2', 'current'],
-])('a job that is replaced with %s by a worker of %s does not start over on one of %s', async (shape, first, next) => {
+((await whyNotReleased(...Object.values(COMMITS))) === undefined ? test : test.skip).each([
+  ['another task', 'current', '1.3.2', ''],
+  ['a chain', 'current', '1.3.2', ''],
+  ['its own task', 'current', '1.3.2', ''],
+  ['its own task', '1.3.2', 'current', ''],
+  ['another task', 'current', '1.3.3', ''],
+  // The mark of 1.3.3 lacks the queue.
+  ['another task', '1.3.3', 'current', 'celery'],
+  ['its own task', '1.3.3', 'current', 'celery'],
+])('a job replaced with %s on %s does not start over on %s (exchange "%s")', async (shape, first, next, exchange) => {
   const broker = server.freshDb();
   const app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker }));
   const victim = await startWorker({ broker }, { ...(await codeOf(first)), env: { DIES: '1' } });
-  const result = await app.sendTask('order', { args: [shape] });
+  const result = await app.sendTask('order', { args: [shape], exchange, routingKey: 'celery' });
   await victim.ended;
+  expect(String(await app.broker.command('HVALS', 'unacked'))).toContain(`"exchange": "${exchange}"`);
   await endLeases(app.broker);
   const survivor = await startWorker({ broker }, await codeOf(next));
   await until('the old message to be dropped', () => survivor.output().includes('is delivered again, but'));

@@ -172,6 +172,16 @@ describe('a job does not start over', () => {
     expect([did, await client.broker.command('LLEN', 'later')]).toEqual([['pay'], 1]);
   });
 
+  test.each(['note', 'order'])('if its exchange also routes to a former queue, and %s replaces it', async (name) => {
+    const { separator } = new BrokerKeys();
+    const bindings = ['celery', 'former'].map((queue) => ['placed', '', queue].join(separator));
+    await client.broker.command('SADD', new BrokerKeys().binding('events'), ...bindings);
+    const replacement = () => client.signature(name).set({ queue: 'later' });
+    await dieAfterReplacing(replacement, {}, { exchange: 'events', routingKey: 'placed' });
+    expect([did, await client.broker.command('LLEN', 'later')]).toEqual([['pay'], 1]);
+    await noMarkIsLeft();
+  });
+
   test('if the hook onReplace gives its replacement another id', async () => {
     const onReplace = (_task: unknown, replacement: Signature) => replacement.set({ taskId: 'shipment-42' });
     await dieAfterReplacing(() => later('ship'), { onReplace });
