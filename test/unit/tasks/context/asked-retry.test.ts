@@ -61,6 +61,37 @@ describe('after retry({ throw: false })', () => {
   });
 });
 
+describe('a further retry after retry({ throw: false })', () => {
+  const DROPPED = 'a retry is dropped: a run sends only one. Collect the failed items, and retry once with all of them';
+
+  test.each<[string, (task: TaskContext) => unknown, string[]]>([
+    ['warns if its args differ', (task) => task.retry({ args: [{ to: 'bob' }], throw: false }), [DROPPED]],
+    ['warns if its kwargs differ', (task) => task.retry({ kwargs: { to: 'bob' }, throw: false }), [DROPPED]],
+    ['warns if it is thrown', (task) => task.retry({ args: [{ to: 'bob' }] }), [DROPPED]],
+    ['warns once for a run', (task) => [1, 2, 3].map((to) => task.retry({ args: [{ to }], throw: false })), [DROPPED]],
+    ['is silent if its arguments are equal', (task) => task.retry({ args: [{ to: 'ann' }], throw: false }), []],
+    ['is silent if it repeats the whole call', (task) => task.retry(), []],
+    ['is silent if it is a snooze', (task) => task.snooze(1), []],
+    ['is silent if it is a sleep', (task) => task.sleep('nap', 60), []],
+  ])('%s', async (_name, then, expected) => {
+    const { outcome, warnings } = await run((task) => {
+      task.retry({ args: [{ to: 'ann' }], throw: false });
+      return then(task);
+    });
+    expect([outcome.kind, warnings()]).toEqual(['retry', expected]);
+  });
+
+  test('does not throw if its arguments cannot be compared', async () => {
+    const toJSON = (): string => 'a row';
+    const unloaded = { enumerable: true, get: () => raise(new Error('not loaded')) };
+    const { outcome, warnings } = await run((task) => {
+      for (const countdown of [1, 2])
+        task.retry({ args: [Object.defineProperty({ toJSON }, 'customer', unloaded)], countdown, throw: false });
+    });
+    expect([outcome, warnings()]).toMatchObject([{ kind: 'retry', plan: { countdownSeconds: 2 } }, [DROPPED]]);
+  });
+});
+
 test.each<[string, (task: TaskContext) => unknown, () => unknown, string]>([
   ['retry', (task) => task.retry(), () => 1, 'success'],
   ['snooze', (task) => task.snooze(1), () => 1, 'success'],
