@@ -9,8 +9,8 @@ import { inCache, inRoot } from '../bootstrap/paths.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { projectRoot, workers } from './places.mjs';
 
-/** The release that the current code is compared with: 1.3.2. */
-export const RELEASE = 'f006f67e';
+/** The release that the current code is compared with: 1.3.3. */
+export const RELEASE = '222c2f38';
 export const releaseRoot = inCache('bench', RELEASE);
 
 const SOURCES = ['src', 'scripts', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
