@@ -33,6 +33,7 @@ export const RELEASES = [
   '054f7bd',
   'e7a9ab2',
   '41e1299',
+  '01a772f',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
