@@ -15,7 +15,12 @@ export const DEFAULT_BROKER = 'redis://localhost:6379/0';
  * @throws ConfigError if REDIS_HOST, REDIS_PORT or REDIS_DB is invalid.
  */
 export function fallbackBroker(env: Env): string {
-  return read(env, 'REDIS_URL') || redisFromParts(env) || DEFAULT_BROKER;
+  return namedRedis(env) ?? DEFAULT_BROKER;
+}
+
+/** Returns the URL that REDIS_URL, or REDIS_HOST and related variables, give. Returns null if none of them is set. */
+export function namedRedis(env: Env): string | null {
+  return read(env, 'REDIS_URL') || redisFromParts(env);
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Errors in lazily read settings are detected when a command starts. */
 import { totalmem } from 'node:os';
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { settingsWarnings, timeZoneWarning } from '../../../src/worker/settings-warnings.ts';
 import { resolveConfig, type Settings } from '../../../src/config/config.ts';
 import { watchForSecondApps } from '../../../src/client/second-apps.ts';
@@ -144,3 +144,29 @@ test.each([
     expect(await settingsWarnings(app)).toEqual(text === null ? [] : [expect.stringContaining(text)]);
   },
 );
+
+test.each([
+  [['resumeFrom'], ['resume_from']],
+  [['resumeFromCheckpoint'], ['resume_from_checkpoint']],
+  [['resume_from_checkpoint'], []],
+  [['resumeFrom', 'resume_from_checkpoint'], []],
+])("the parameters %j get a warning that suggests the checkpoint's names %j", async (params, names) => {
+  const app = new Celeriac('warned');
+  app.configure({ env: {} });
+  app.task('rows', { params }, () => null);
+  expect(await settingsWarnings(app)).toEqual(
+    names.map((name) => expect.stringMatching(`^task "rows": the parameter ${params[0]} does not .* name it ${name}$`)),
+  );
+});
+
+test.each([
+  [{ REDIS_URL: 'redis://localhost:6379/0' }, ' is redis://localhost:6379/0. '],
+  [{ REDIS_HOST: 'cache' }, ' is redis://cache:6379/0. '],
+  [{}, 'lacks a setting'],
+  [{ REDIS_URL: 'redis://cache', CELERY_BROKER_URL: 'redis://broker' }, 'lacks a setting'],
+])('with the variables %j, the warning of a missing CELERY_RESULT_BACKEND says "%s"', async (env, text) => {
+  const replaced = jest.replaceProperty(process, 'env', env);
+  const app = new Celeriac('warned', { celeriac_required_variables: ['CELERY_RESULT_BACKEND'] });
+  const warnings = await settingsWarnings(app).finally(() => replaced.restore());
+  expect(warnings).toContainEqual(expect.stringContaining(text));
+});

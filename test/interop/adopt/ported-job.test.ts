@@ -1,0 +1,112 @@
+/** A Python job moves to celeriac by `adopt --task`. Its app has only REDIS_URL, with a password. */
+import { beforeAll, expect, test } from '@jest/globals';
+import { join } from 'node:path';
+import { Project, type Ended } from '../../support/adopting.ts';
+import { testPort } from '../../support/channel.ts';
+import { findPython, python, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { startServer } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const SHOP = `import os
+from celery import Celery
+url = os.environ['REDIS_URL']
+app = Celery('shop', broker=url, backend=os.environ.get('SHOP_RESULTS', url))
+@app.task(bind=True)
+def rows(self, batch_name, resume_from_checkpoint=None): pass
+@app.task(bind=True)
+def loose(self, batch_name, **kwargs): pass
+@app.task(bind=True)
+def starred(self, *args, resume_from=None): pass
+@app.task(bind=True)
+def declared(self, resume_from=None, **kwargs): pass
+@app.task
+def unbound(**kwargs): pass
+@app.task
+def linked(batch_name, original_job_id=None): pass
+`;
+const TASKS = ['rows', 'loose', 'starred', 'declared', 'unbound', 'linked'];
+
+/** Processes ten items. Without a checkpoint, it waits for a pause before the seventh. */
+const bodyWith = (checkpoint: string): string => `const saved = ${checkpoint};
+    if (batchName === 'early') throw task.retry({ kwargs: { batchName: 'may' }, countdown: 0 });
+    for (let next = saved?.next ?? 0; next < 10; next += 1) {
+      while (next === 6 && !saved) {
+        await task.pausePoint({ next });
+        await new Promise((resolve) => setTimeout(resolve, 10));
+      }
+      await app.broker.command('RPUSH', task.name, batchName + next);
+    }`;
+
+let url: string;
+let project: Project;
+let worker: RunningWorker;
+
+const adopt = (flags: string[], env = {}): Promise<Ended> =>
+  project.celeriac(['adopt', 'shop', '--python', findPython() as string, ...flags], env);
+
+function fillIn(name: string, body: string): void {
+  const file = join('moved', `${name}.ts`);
+  const skeleton = project.read(file);
+  project.write(file, skeleton.replace('isWritten = false', 'isWritten = true').replace(/throw new Error.*/u, body));
+}
+
+beforeAll(async () => {
+  const server = await startServer();
+  await testPort(server.url).command('CONFIG', 'SET', 'requirepass', 'made-up');
+  url = `redis://:made-up@127.0.0.1:${server.port}/0`;
+  project = new Project({ REDIS_URL: url });
+  project.write('shop.py', SHOP);
+  expect(await adopt(TASKS.flatMap((name) => ['--task', `shop.${name}`]))).toMatchObject({ code: 0 });
+  fillIn('rows', bodyWith('resumeFromCheckpoint'));
+  fillIn('loose', bodyWith('await task.checkpoint.load()'));
+  worker = await startWorker(
+    { broker: '' },
+    { app: project.path('tasks.ts'), args: ['-Q', 'celery'], env: project.env },
+  );
+});
+
+test.each([
+  ['its parameter, also after a retry in camelCase', 'shop.rows', 'early'],
+  ['task.checkpoint.load()', 'shop.loose', 'may'],
+])('a job that Python pauses and resumes continues from the checkpoint in %s', async (_source, name, batch) => {
+  const redis = testPort(url);
+  const manage = (call: string): Promise<unknown> =>
+    python({ broker: url }, `from job_managers import OldJobManager\nprint(json.dumps(OldJobManager().${call}))`);
+  const reaches = (id: unknown, state: string): Promise<void> =>
+    until(state, async () =>
+      String(await redis.command('GET', `celery-task-meta-${String(id)}`)).includes(`"${state}"`),
+    );
+
+  const id = String(await manage(`create_job('${name}', 'import', {'batch_name': '${batch}'})`));
+  await until('six items are done', async () => (await redis.command('LLEN', name)) === 6);
+  await manage(`pause_job('${id}', mark_first=True)`);
+  await reaches(id, 'PAUSED');
+  await reaches(await manage(`resume_job('${id}')`), 'SUCCESS');
+  expect(await redis.command('LRANGE', name, 0, -1)).toEqual(Array.from({ length: 10 }, (_, i) => `may${i}`));
+});
+
+test.each([
+  ['rows', "['batchName', 'resume_from_checkpoint']"],
+  ['linked', "['batchName', 'original_job_id']"],
+  ['loose', "['batch_name', '**keywords']"],
+])('the skeleton of %s has the params %s', (name, params) => {
+  expect(project.read(`moved/${name}.ts`)).toContain(`params: ${params},`);
+});
+
+test('a skeleton points to task.checkpoint.load() if the checkpoint would be among its keywords', () => {
+  const advised = TASKS.filter((name) => /^\/\/.*task\.checkpoint\.load\(\)/mu.test(project.read(`moved/${name}.ts`)));
+  expect(advised).toEqual(['loose', 'starred']);
+});
+
+test('the worker names the URL that REDIS_URL supplies, without its password', () => {
+  expect(worker.output()).toMatch(/result_backend \(REDIS_URL.* is redis:.* The Python app must use the same/u);
+  expect(worker.output()).not.toMatch(/lacks a setting|made-up/u);
+});
+
+test("--verify accepts REDIS_URL, unless Python's results are elsewhere", async () => {
+  expect(await adopt(['--verify'])).toMatchObject({ code: 0 });
+  expect(await adopt(['--verify'], { SHOP_RESULTS: url.replace(/0$/u, '1') })).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining('the variable CELERY_RESULT_BACKEND is not set'),
+  });
+});
