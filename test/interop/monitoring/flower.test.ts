@@ -116,6 +116,12 @@ describe('workers in Flower', () => {
 });
 
 describe('tasks in Flower', () => {
+  test('Flower shows the name and arguments of a debounced call', async () => {
+    const { id } = await app.sendTask('tasks.add', { args: [4, 5], debounce: { key: 'sum', wait: 0.1 } });
+    await reaches(id, 'SUCCESS');
+    expect(await task(id)).toMatchObject({ name: 'tasks.add', args: '(4, 5)' });
+  });
+
   test('Flower shows tasks in every state, with their arguments, timestamps and outcome', async () => {
     const done = await app.sendTask('tasks.add', { args: [2, 3] });
     const failed = await app.sendTask('tasks.fail', { args: ['no'] });
