@@ -497,7 +497,7 @@ export abstract class CoreApp {
     return this.#configured.sendOptionsOf(definition);
   }
 
-  /** Flushes pending messages and closes all connections. Safe to call more than once. */
+  /** Closes all connections. Await each send first, or it can be lost. Safe to call more than once. */
   async close(): Promise<void> {
     this.#unserved.stopWatching();
     await this.control.close();

@@ -205,7 +205,10 @@ export class Task<
     );
   }
 
-  /** Calls the handler directly, without a message, hooks or retries. Useful in unit tests. */
+  /**
+   * Calls the handler directly, without a message or hooks. Useful in unit tests. Its `retry()` throws `exc`, or else a
+   * `Retry`, which repeats a calling task.
+   */
   async run(...args: Args): Promise<Result> {
     const { definition } = this;
     // Outside a task or scope there is nothing to inherit, and the settings may not be complete yet.
