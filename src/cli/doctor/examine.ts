@@ -35,7 +35,7 @@ import {
   permissionFindings,
 } from './permissions.ts';
 import { serverFacts, serverFindings } from './server.ts';
-import { settingsFindings } from './settings.ts';
+import { compressionFindings, settingsFindings } from './settings.ts';
 import { unackedFacts, unackedFindings } from './unacked.ts';
 import { visibilityFindings, visibilityTimeouts } from './visibility.ts';
 import { annotated } from '../../tasks/annotations.ts';
@@ -110,6 +110,7 @@ export async function examineSetup(app: Celeriac, replyTimeoutSeconds: number, r
       storesJobs: results !== null,
       visibilityTimeoutSeconds,
     }),
+    ...compressionFindings(config, results),
     ...machineFindings(machineFacts(config)),
   ];
 }

@@ -1,5 +1,7 @@
 /** Finds settings that are valid but often behave differently than users expect. */
 import type { Config } from '../../config/config.ts';
+import { canCompress } from '../../protocol/compression/compression.ts';
+import type { RedisTarget } from '../../redis/address/url.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import { delays, surprises, type Finding } from './finding.ts';
 
@@ -47,4 +49,14 @@ export function settingsFindings(facts: SettingsFacts): Finding[] {
     );
   }
   return findings;
+}
+
+/** @param results - the result backend if it is Redis. Other backends do not compress. */
+export function compressionFindings({ resultCompression: name }: Config, results: RedisTarget | null): Finding[] {
+  if (name === null || !canCompress(name) || results === null || results.query.readsText) return [];
+  return [
+    surprises(
+      `result_compression is ${name}, and Celery before 5.7 cannot read compressed results: remove the setting unless all Python programs, including Flower, have Celery 5.7 or later`,
+    ),
+  ];
 }

@@ -62,7 +62,7 @@ export const RESULTS = {
   result_compression: row(
     nullable(name),
     null,
-    'Compression of results: gzip, zlib, brotli or zstd; null: none. It has no effect in a database or with django-cache.',
+    'Compression of results: gzip, zlib, brotli or zstd; null: none. Python needs Celery 5.7 to read them. It has no effect in a database or with django-cache.',
   ),
   celeriac_django_database_url: row(
     nullable(text),

@@ -102,6 +102,9 @@ export function compress(data: Buffer | string, name: string): Compressed | Prom
 /** True if the name or MIME type denotes a format that can be decompressed. */
 export const isCompression = (name: string): boolean => BY_NAME.has(name);
 
+/** True if the format can also be written. */
+export const canCompress = (name: string): boolean => BY_NAME.get(name)?.compressor !== undefined;
+
 /**
  * Decompresses data. `name` is a MIME type, as found in the `compression` header, or an alias such as `gzip`.
  * @param maxBytes maximum output size, so that a small message cannot exhaust the memory.

@@ -48,6 +48,12 @@ describe('doctor, with a correctly configured Redis,', () => {
     expect(await findings(app)).toBe('');
   });
 
+  test('notes that older versions of Celery cannot read compressed results, which loses no work', async () => {
+    const app = appOf(freshUrl(), { result_compression: 'gzip' });
+    await start(app);
+    expect(await findings(app)).toMatch(/^surprises: result_compression is gzip, and Celery before 5\.7 .*$/u);
+  });
+
   test('reports missing workers, unconsumed queues and tasks of dead workers, and writes no keys', async () => {
     const app = appOf(freshUrl());
     await app.sendTask('shop.pay', { queue: 'mails' });

@@ -34,3 +34,11 @@ test('--autoscale overrides -c, as in Celery, and the worker warns about it', as
   expect(output).toContain('concurrency: {min=3, max=10}');
   expect(output).toContain('worker_concurrency (-c) has no effect');
 });
+
+test.each([
+  ['repeats a queue warns that it does not narrow the first', 'one', ['one, two']],
+  ['adds a queue gives no warning', 'three', null],
+])('a second -Q that %s', async (_name, queue, consumed) => {
+  const output = await outputOf(['worker', '-l', 'info', '-Q', 'one,two', '-Q', queue], / ready\./u);
+  expect(output.match(/(?<=-Q names "\w+" twice.* consumes )[^.]+/gu)).toEqual(consumed);
+});

@@ -1,7 +1,8 @@
 import { expect, test } from '@jest/globals';
 import { machineFindings, type MachineFacts } from '../../../../src/cli/doctor/machine.ts';
 import { serverFindings, type ServerFacts } from '../../../../src/cli/doctor/server.ts';
-import { settingsFindings } from '../../../../src/cli/doctor/settings.ts';
+import { resultTarget } from '../../../../src/backend/open.ts';
+import { compressionFindings, settingsFindings } from '../../../../src/cli/doctor/settings.ts';
 import { unackedFindings } from '../../../../src/cli/doctor/unacked.ts';
 import { visibilityFindings, visibilityTimeouts } from '../../../../src/cli/doctor/visibility.ts';
 import type { WorkerStats } from '../../../../src/client/control/replies.ts';
@@ -112,6 +113,17 @@ test.each([
   const tasks = ['job', 'early'].map((name) => app.registry.get(name));
   const facts = { config: app.config, warnings: [], tasks, storesJobs, visibilityTimeoutSeconds: 3600 };
   expect(texts(settingsFindings(facts))).toContain(`Without it: ${names}`);
+});
+
+test.each([
+  ['gzip', 'redis://results', 1],
+  [null, 'redis://results', 0],
+  ['bzip2', 'redis://results', 0],
+  ['gzip', 'redis://results?decode_responses=true', 0],
+  ['gzip', 'db+sqlite:///results.db', 0],
+])('result_compression %s with the backend %s has %i findings', (resultCompression, resultBackend, count) => {
+  const { config } = new Celeriac('shop', { resultCompression, resultBackend });
+  expect(compressionFindings(config, resultTarget(config))).toHaveLength(count);
 });
 
 function texts(findings: readonly { readonly cost: string; readonly text: string }[]): string {
