@@ -6,11 +6,11 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer, connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { onCleanup } from './cleanup.ts';
+import { onCleanup, tempFolder } from './cleanup.ts';
 
 export interface TestRedis {
   /** The URL of database 0. */
@@ -136,6 +136,13 @@ export async function startServer(
     throw error;
   }
   return server;
+}
+
+/** Starts a Sentinel, which requires a writable configuration file. `settings` are the lines of that file. */
+export async function startSentinel(settings: readonly string[]): Promise<TestServer> {
+  const path = join(tempFolder(), 'sentinel.conf');
+  await writeFile(path, [...settings, ''].join('\n'));
+  return startServer([], { first: [path, '--sentinel'] });
 }
 
 /**

@@ -16,7 +16,7 @@ import { openSocket } from '../../../src/redis/dialing/socket.ts';
 import { parseRedisTarget, type TargetOptions } from '../../../src/redis/address/url.ts';
 import { autoClose, onCleanup, tempFolder } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
-import { freePort, startServer, type TestServer } from '../../support/redis.ts';
+import { freePort, startSentinel, startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const run = promisify(execFile);
@@ -323,14 +323,7 @@ describe('Sentinel', () => {
     sentinels = await Promise.all([sentinelServer(settings), sentinelServer(settings)]);
   });
 
-  /** Starts a Sentinel, which requires a writable configuration file. */
-  async function sentinelServer(settings: string[] = []): Promise<TestServer> {
-    const directory = tempFolder();
-    const path = join(directory, 'sentinel.conf');
-    await writeFile(path, ['requirepass watch', ...settings, ''].join('\n'));
-    return startServer([], { first: [path, '--sentinel'] });
-  }
-
+  const sentinelServer = (settings: string[] = []) => startSentinel(['requirepass watch', ...settings]);
   const url = (): string => sentinels.map((sentinel) => `sentinel://:data@127.0.0.1:${sentinel.port}/2`).join(';');
   const transportOptions = { master_name: 'mymaster', sentinel_kwargs: { password: 'watch' } };
 

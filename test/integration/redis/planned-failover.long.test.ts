@@ -1,0 +1,116 @@
+/** Follows the recipe for a planned failover in docs/run/outages.md, with three Sentinels and a busy worker. */
+import { expect, test } from '@jest/globals';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Celeriac, chain, chord } from '../../../src/index.ts';
+import { autoClose, onCleanup, tempFolder } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
+import { ask, startSentinel, startServer, type TestServer } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+
+const HOST = '127.0.0.1';
+
+/** Sends a command on a new connection, as redis-cli does. Sentinel closes the connections of a server that it promotes. */
+const cli = async ({ port }: TestServer, command: string): Promise<string> =>
+  (await ask(port, HOST, [command.split(' ')])).join('');
+
+const untilReply = (server: TestServer, command: string, pattern: RegExp): Promise<void> =>
+  until(`${command} to match ${pattern}`, async () => pattern.test(await cli(server, command)));
+
+const offsetOf = async (server: TestServer): Promise<number> =>
+  Number(/master_repl_offset:(\d+)/.exec(await cli(server, 'INFO replication'))?.[1]);
+
+async function startServers() {
+  const noDelay = ['--repl-diskless-sync-delay', '0'];
+  const master = await startServer(noDelay);
+  const replica = await startServer([...noDelay, '--replicaof', HOST, String(master.port)]);
+  await untilReply(replica, 'INFO replication', /master_link_status:up/);
+  const settings = [`sentinel monitor main ${HOST} ${master.port} 2`];
+  const sentinels = await Promise.all([startSentinel(settings), startSentinel(settings), startSentinel(settings)]);
+  for (const sentinel of sentinels) {
+    await untilReply(sentinel, 'SENTINEL MASTER main', /num-other-sentinels\s+\$1\s+2/);
+    await untilReply(sentinel, 'SENTINEL REPLICAS main', /master-link-status\s+\$2\s+ok/);
+  }
+  return { master, replica, sentinels };
+}
+
+/** Sends one call of each kind. Its result lists the `names` of its parts, and its part `b` waits for the file `gate`. */
+function sendEachKind(app: Celeriac, prefix: string, gate = '') {
+  const early = (...args: unknown[]) => app.signature('early', { args });
+  const late = (...args: unknown[]) => app.signature('late', { args });
+  return Promise.all(
+    (['early', 'late', 'chain', 'chord', 'job'] as const).map(async (kind) => {
+      const [a, b, c] = ['a', 'b', 'c'].map((part) => `${prefix} ${kind} ${part}`) as [string, string, string];
+      const { names, call } = {
+        early: { names: [b], call: early([], b, gate) },
+        late: { names: [b], call: late([], b, gate) },
+        chain: { names: [a, b, c], call: chain(early([], a), late(b, gate), early(c)) },
+        chord: { names: [a, b, c], call: chord([early([], a), late([], b, gate)], early(c)) },
+        job: { names: [a, b, c], call: app.signature('job', { args: [[a, b, c], gate] }) },
+      }[kind];
+      return { names, id: (await call.applyAsync()).id };
+    }),
+  );
+}
+
+test('each call runs once and gets its result if the old master pauses writes until it is a replica', async () => {
+  const { master, replica, sentinels } = await startServers();
+  const folder = tempFolder();
+  const file = (name: string): string => join(folder, name);
+  const touch = (name: string): void => writeFileSync(file(name), '');
+  const runs = (): string[] => readFileSync(file('runs'), 'utf8').split('\n').slice(0, -1);
+  touch('runs');
+
+  const url = sentinels.map(({ port }) => `sentinel://${HOST}:${port}/0`).join(';');
+  const options = { master_name: 'main' };
+  const settings = { broker_transport_options: options, result_backend_transport_options: options };
+  const app = join(import.meta.dirname, '../../fixtures/apps/failover.mjs');
+  const worker = await startWorker({ broker: url }, { app, settings, args: ['-c', '20'], env: { RUNS: file('runs') } });
+  const openClient = () => autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url, ...settings }));
+  const client = openClient();
+  const resultsOf = (sent: readonly { id: string }[], reader = client) =>
+    Promise.all(sent.map(({ id }) => reader.asyncResult(id).get({ timeout: 60 })));
+
+  const calls = [
+    ...(await sendEachKind(client, 'ends in the pause', file('promoted'))),
+    ...(await sendEachKind(client, 'ends afterwards', file('unpaused'))),
+  ];
+  await until('these calls to run', () => runs().filter((name) => name.endsWith(' b')).length === calls.length);
+
+  const load = { rounds: 0, lastRound: Infinity };
+  onCleanup(() => void (load.lastRound = 0));
+  const keepSending = async (): Promise<void> => {
+    while (load.rounds < load.lastRound) {
+      const sent = await sendEachKind(client, `round ${(load.rounds += 1)}`);
+      calls.push(...sent);
+      expect(await resultsOf(sent)).toEqual(sent.map(({ names }) => names));
+    }
+  };
+  const failOver = async (): Promise<void> => {
+    await until('the load', () => load.rounds >= 16);
+    await cli(master, 'CLIENT PAUSE 60000 WRITE');
+    await until('the replica to catch up', async () => (await offsetOf(replica)) === (await offsetOf(master)));
+    // Clients ask the first Sentinel, which hears of the new master later.
+    await cli(sentinels[2], 'SENTINEL FAILOVER main');
+    await untilReply(sentinels[2], 'SENTINEL GET-MASTER-ADDR-BY-NAME main', new RegExp(`\\b${replica.port}\\b`));
+    touch('promoted');
+    const demote = async (): Promise<void> => {
+      await cli(master, `REPLICAOF ${HOST} ${replica.port}`);
+      await cli(master, 'CLIENT UNPAUSE');
+    };
+    const [sent] = await Promise.all([sendEachKind(client, 'sent in the pause'), demote()]);
+    calls.push(...sent);
+    touch('unpaused');
+    load.lastRound = load.rounds + 16;
+  };
+  await Promise.all([failOver(), ...Array.from({ length: 8 }, keepSending)]);
+
+  // A new client sees only the results that the new master has.
+  expect(await resultsOf(calls, openClient())).toEqual(calls.map(({ names }) => names));
+  expect(await worker.stop()).toBe(0);
+  expect(runs().toSorted()).toEqual(calls.flatMap(({ names }) => names).toSorted());
+  // No message is left that another worker would run again.
+  expect(await cli(replica, 'EXISTS celery unacked')).toBe(':0\r\n');
+  expect(await cli(replica, 'KEYS celeriac:inbox:*')).toBe('*0\r\n');
+  expect(await cli(replica, 'INFO replication')).toContain('role:master');
+});
