@@ -81,6 +81,16 @@ describe('a further retry after retry({ throw: false })', () => {
     expect([outcome.kind, warnings()]).toEqual(['retry', expected]);
   });
 
+  test.each([
+    ['warns if only its kwargs differ', 'bob', [DROPPED]],
+    ['is silent if its kwargs are equal', 'ann', []],
+  ])('%s', async (_name, second, expected) => {
+    const { warnings } = await run((task) => {
+      for (const to of ['ann', second]) task.retry({ kwargs: { to }, throw: false });
+    });
+    expect(warnings()).toEqual(expected);
+  });
+
   test('does not throw if its arguments cannot be compared', async () => {
     const toJSON = (): string => 'a row';
     const unloaded = { enumerable: true, get: () => raise(new Error('not loaded')) };
