@@ -1,5 +1,6 @@
 /** A topic exchange gives one message, with one delivery tag, to the jobs of two services with separate results. */
 import { expect, test } from '@jest/globals';
+import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { Celeriac, chain, type TaskContext } from '../../../../src/index.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
@@ -61,4 +62,14 @@ test("only the first job's retry goes back through the exchange, to both queues"
   await until('both retries', async () => Number(await redis.command('LLEN', 'retries')) >= 2);
   await until('no message', async () => (await redis.command('EXISTS', ...SERVICES, 'unacked')) === 0);
   expect(await redis.command('LRANGE', 'retries', 0, -1)).toEqual(['billing from billing', 'mail from billing']);
+});
+
+test('each job sends its replacement if that goes to several queues too', async () => {
+  const [keys, queues] = [new BrokerKeys(), ['shipping', 'audit']];
+  const bindings = queues.map((queue) => ['paid', '', queue].join(keys.separator));
+  const { redis } = await runBoth(async (task, app) => {
+    await app.broker.command('SADD', keys.binding('payments'), ...bindings);
+    return task.replace(app.signature('ship', { exchange: 'payments', routingKey: 'paid' }));
+  });
+  expect(await Promise.all(queues.map((queue) => redis.command('LLEN', queue)))).toEqual([2, 2]);
 });
