@@ -215,7 +215,7 @@ describe('a worker answers each recorded request as the Python worker did', () =
     const [, later = ''] = recordedIds('scheduled');
     const alsoRunning = String(argumentsOf('terminate command (broadcast)')['task_id']);
     await app.sendTask('t.add', { args: [1, 2], countdown: 3600, taskId: scheduled });
-    await app.sendTask('t.add', { args: [1, 2], eta: new Date('2030-01-01T12:00:00Z'), taskId: later });
+    await app.sendTask('t.add', { args: [1, 2], eta: new Date(Date.now() + 86_400_000), taskId: later });
     await until('two are for later', async () => (await count(inspect.scheduled())) === 2);
     await app.sendTask('t.sleep', { args: [300, 'running'], taskId: running });
     await app.sendTask('t.sleep', { args: [300], kwargs: { ret: 'running2' }, priority: 5, taskId: alsoRunning });

@@ -23,7 +23,7 @@ describe('remote control', () => {
     await expectTheSame(`
 hold(shadow='shown')
 app.send_task('t.echo', (1, UUID(int=5)), {'k': None}, task_id='waiting', priority='3')
-app.send_task('t.echo', task_id='later', eta='2040-01-01T00:00:00+05:00', priority=5)
+app.send_task('t.echo', task_id='later', eta='2099-01-01T00:00:00+05:00', priority=5)
 until(lambda: ask('reserved') and ask('scheduled'))
 answer = [ask(what) for what in ('active', 'reserved', 'scheduled')]
 answer += [ask('active', safe=True)]
@@ -93,7 +93,7 @@ answer = [ask('registered'), ask('registered', taskinfoitems=names.split())]`));
 ids = [UUID(int=number) for number in (1, 2, 3)]
 hold(ids[0])
 app.send_task('t.echo', task_id=ids[1])
-app.send_task('t.echo', task_id=ids[2], eta='2040-01-01T00:00:00')
+app.send_task('t.echo', task_id=ids[2], eta='2099-01-01T00:00:00')
 scheduled = lambda: [each for each in ask('scheduled') if each['request']['id'] != 'later']
 until(lambda: ask('reserved') and scheduled())
 answer = [ask('active'), ask('reserved'), scheduled()]
@@ -111,7 +111,7 @@ until(lambda: not ask('query_task', ids=ids[2]))`);
 
 describe('events and results', () => {
   test.each([
-    `'t.echo', 1, "é'", eta=datetime.datetime(2020, 1, 1), expires='2040-01-01T00:00:00Z'`,
+    `'t.echo', 1, "é'", eta=datetime.datetime(2020, 1, 1), expires='2099-01-01T00:00:00Z'`,
     `'t.one', [UUID(int=5), datetime.date(2030, 1, 1), decimal.Decimal('1.50'), b'ab', 1.5, {'k': 'x' * 2000}]`,
     `'t.none', shadow='other', headers={'x': 1}, priority='3'`,
     `'t.spawn_result', kwargs={'sig': app.signature('t.one', task_id='sent')}`,
