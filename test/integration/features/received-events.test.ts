@@ -74,7 +74,7 @@ test.each(KINDS)('a %s that is resumed before it has stopped is received once', 
   });
   await testWorker(app).start();
   await app.sendTask('index', { args: [1], taskId: 'first', headers: { metadata: {} } });
-  await until('the job runs', async () => (await jobs.getJobStatus('first').catch(() => null))?.status === 'running');
+  await until('the job runs', async () => (await jobs.getJob('first').catch(() => null))?.status === 'running');
   // Like Python, this sender does not know the task's options.
   const manager = autoClose(new Celeriac('manager', { brokerUrl: app.config.brokerUrl }));
   const resumed = await manager.sendTask('index', {

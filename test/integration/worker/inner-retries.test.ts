@@ -28,7 +28,7 @@ async function outcomeOf(use: string): Promise<[unknown, string[]]> {
     'a run whose error is caught': app.task('catches', () => mail.run('private').catch(() => 'sent')).s(),
   };
   await testWorker(app).start();
-  const result = await (await uses[use].applyAsync()).get({ timeout: 60 });
+  const result: unknown = await (await uses[use as keyof typeof uses].applyAsync()).get({ timeout: 60 });
   return [[result].flat(2)[0], lines.filter((line) => /^WARNING .*retry/u.test(line))];
 }
 
