@@ -34,6 +34,7 @@ export const RELEASES = [
   'e7a9ab2',
   '41e1299',
   '01a772f',
+  '654ddc0',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
