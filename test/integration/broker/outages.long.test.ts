@@ -249,12 +249,13 @@ describe('when Redis restarts', () => {
     const first = await server(args, port);
     const url = `${first.url}/0`;
     const redis = testPort(url);
-    await redis.pipeline(Array.from({ length: 60_000 }, (_, i) => ['SET', `ballast${i}`, 'x'] as const));
+    await redis.pipeline(Array.from({ length: 15_000 }, (_, i) => ['SET', `ballast${i}`, 'x'] as const));
     const running = await worker({ broker: url });
     const app = client(url);
     await first.kill();
-    // Loading takes half a minute, unless the delay is removed.
-    await server([...args, '--key-load-delay', '500'], port);
+    // Loading takes half a minute, unless the delay is removed. A busy machine prolongs each key's delay, so more keys
+    // could outlast the minute for which a client waits.
+    await server([...args, '--key-load-delay', '2000'], port);
     const sent = sendMarks(app, 'l', 4, 0);
     const told = (): string[] =>
       lines(running, 'WARNING|ERROR|CRITICAL', /still loading/).filter((line) => line.includes('consumer:'));
