@@ -90,9 +90,11 @@ test('each call runs once and gets its result if the old master pauses writes un
     await until('the load', () => load.rounds >= 16);
     await cli(master, 'CLIENT PAUSE 60000 WRITE');
     await until('the replica to catch up', async () => (await offsetOf(replica)) === (await offsetOf(master)));
-    // Clients ask the first Sentinel, which hears of the new master later.
     await cli(sentinels[2], 'SENTINEL FAILOVER main');
-    await untilReply(sentinels[2], 'SENTINEL GET-MASTER-ADDR-BY-NAME main', new RegExp(`\\b${replica.port}\\b`));
+    // Clients ask the first Sentinel. It can hear of the new master two seconds later, which outlasts a sender's retries.
+    for (const sentinel of sentinels) {
+      await untilReply(sentinel, 'SENTINEL GET-MASTER-ADDR-BY-NAME main', new RegExp(`\\b${replica.port}\\b`));
+    }
     touch('promoted');
     const demote = async (): Promise<void> => {
       await cli(master, `REPLICAOF ${HOST} ${replica.port}`);
