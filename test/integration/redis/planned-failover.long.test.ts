@@ -91,9 +91,10 @@ test('each call runs once and gets its result if the old master pauses writes un
     await cli(master, 'CLIENT PAUSE 60000 WRITE');
     await until('the replica to catch up', async () => (await offsetOf(replica)) === (await offsetOf(master)));
     await cli(sentinels[2], 'SENTINEL FAILOVER main');
-    // Clients ask the first Sentinel. It can hear of the new master two seconds later, which outlasts a sender's retries.
+    // A Sentinel can hear of the new master two seconds late, which outlasts a sender's retries. And on the one that
+    // leads the failover, GET-MASTER-ADDR-BY-NAME changes before the address that clients get.
     for (const sentinel of sentinels) {
-      await untilReply(sentinel, 'SENTINEL GET-MASTER-ADDR-BY-NAME main', new RegExp(`\\b${replica.port}\\b`));
+      await untilReply(sentinel, 'SENTINEL MASTER main', new RegExp(`\\bport\\s+\\S+\\s+${replica.port}\\b`));
     }
     touch('promoted');
     const demote = async (): Promise<void> => {
