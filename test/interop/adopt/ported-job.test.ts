@@ -19,12 +19,18 @@ def loose(self, batch_name, **kwargs): pass
 def starred(self, *args, resume_from=None): pass
 @app.task(bind=True)
 def declared(self, resume_from=None, **kwargs): pass
+@app.task(bind=True)
+def retried(self, resume_from_checkpoint: dict | None = None): pass
+@app.task(bind=True)
+def dated(self, resume_from: str | None = None): pass
+@app.task(bind=True)
+def numbered(self, resume_from=0): pass
 @app.task
 def unbound(**kwargs): pass
 @app.task
 def linked(batch_name, original_job_id=None): pass
 `;
-const TASKS = ['rows', 'loose', 'starred', 'declared', 'unbound', 'linked'];
+const TASKS = ['rows', 'loose', 'starred', 'declared', 'retried', 'dated', 'numbered', 'unbound', 'linked'];
 
 /** Processes ten items. Without a checkpoint, it waits for a pause before the seventh. */
 const bodyWith = (checkpoint: string): string => `const saved = ${checkpoint};
@@ -59,6 +65,12 @@ beforeAll(async () => {
   expect(await adopt(TASKS.flatMap((name) => ['--task', `shop.${name}`]))).toMatchObject({ code: 0 });
   fillIn('rows', bodyWith('resumeFromCheckpoint'));
   fillIn('loose', bodyWith('await task.checkpoint.load()'));
+  fillIn(
+    'retried',
+    `if (task.request.retries > 0) return resumeFromCheckpoint;
+    await task.checkpoint.save({ next: 6 });
+    throw task.retry({ countdown: 0 });`,
+  );
   worker = await startWorker(
     { broker: '' },
     { app: project.path('tasks.ts'), args: ['-Q', 'celery'], env: project.env },
@@ -91,6 +103,20 @@ test.each([
   ['loose', "['batch_name', '**keywords']"],
 ])('the skeleton of %s has the params %s', (name, params) => {
   expect(project.read(`moved/${name}.ts`)).toContain(`params: ${params},`);
+});
+
+test("a skeleton's parameter has the checkpoint after a retry too", async () => {
+  const call = "print(json.dumps(app.send_task('shop.retried').get(timeout=60)))";
+  expect(await python({ broker: url }, call)).toEqual({ next: 6 });
+});
+
+test('a skeleton falls back to the checkpoint and names the pause points, unless its parameter has another meaning', () => {
+  const opening = /\?\?= await task\.checkpoint\.load\(\);\n.*pausePoint.*pauseOnProgress/u;
+  expect(TASKS.filter((name) => opening.test(project.read(`moved/${name}.ts`)))).toEqual([
+    'rows',
+    'declared',
+    'retried',
+  ]);
 });
 
 test('a skeleton points to task.checkpoint.load() if the checkpoint would be among its keywords', () => {
