@@ -1,0 +1,246 @@
+/** The handler, its reported progress and its first list share one checkpoint: who may replace it, and the warnings. */
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { randomUUID } from 'node:crypto';
+import { defineResource } from '../../../../src/index.ts';
+import { useRedis } from '../../../support/fixture.ts';
+import { openShop } from '../../../support/shop.ts';
+import { until } from '../../../support/until.ts';
+
+const server = useRedis();
+let shop: ReturnType<typeof openShop>;
+beforeEach(() => void (shop = openShop(server.freshDb())));
+
+const ROWS = [0, 1, 2, 3];
+const retry = (task, options = {}) => task.retry({ countdown: 0, ...options });
+const askPause = (task) => shop.jobs.pauseJob(task.request.id);
+const pause = (task, data?) => askPause(task).then(() => task.pausePoint(data));
+const load = (task) => task.checkpoint.load();
+const fail = () => Promise.reject(new Error('a bad row'));
+const save = (data) => (task) => task.checkpoint.save(data);
+const report =
+  (current, total = 100, extra = {}) =>
+  (task) =>
+    task.progress(current, total, '', extra);
+const halfList = (task) => task.processWithCheckpoints(ROWS, (row) => row === 2 && fail());
+
+/** Returns the rows that the list has processed in this run. */
+async function list(task) {
+  const rows = [];
+  await task.processWithCheckpoints(ROWS, (row) => rows.push(row));
+  return rows;
+}
+
+/** Runs a job in which each run has a list of actions, resumes it when it stops, and returns its last action's result. */
+async function play(runs, options = {}) {
+  const { app, jobs, reaches, start } = shop;
+  const left = [...runs];
+  let hasReturned = false;
+  const afterReturn = () => void (hasReturned = true);
+  const job = app.task(randomUUID(), { bind: true, job: true, afterReturn, ...options }, async (task, _table = 'a') => {
+    let result;
+    hasReturned = false;
+    for (const action of left.shift()) result = await action(task);
+    return result;
+  });
+  await start();
+  for (let id = await jobs.createJob(job.name); ; id = await jobs.resumeJob(id)) {
+    const status = await reaches(id, 'completed', 'paused', 'failed');
+    if (status === 'failed') await until('the hooks have run', () => hasReturned);
+    if (status !== 'completed' && left.length > 0) continue;
+    expect(left).toEqual([]);
+    return app.asyncResult(id).get();
+  }
+}
+
+describe('progress in a later run', () => {
+  test.each([
+    [{ next: 40 }, {}],
+    [{ next: 40, total: 90 }, {}],
+    [{ next: 40, table: 'a' }, { table: 'a' }],
+    [['a.csv'], {}],
+  ])("leaves the handler's %j, with the extra fields %j", async (data, extra) => {
+    expect(await play([[save(data), fail], [load, report(50, 100, extra), fail], [load]])).toEqual(data);
+  });
+
+  test.each([
+    [{}, {}],
+    [{ current: 40, total: 100 }, {}],
+    [{ current: 40, error: 'x' }, {}],
+    [{ next: 40, error: 'x' }, { next: 50 }],
+  ])("replaces the handler's %j, with the extra fields %j", async (data, extra) => {
+    const loaded = await play([[save(data), fail], [load, report(50, 100, extra), fail], [load]]);
+    expect(loaded).toEqual({ ...extra, current: 50, total: 100, timestamp: expect.any(String) });
+  });
+
+  test("replaces a hook's note", async () => {
+    const runs = [[report(20), fail], [report(50), retry], [load]];
+    expect(await play(runs, { onFailure: save({ error: 'x' }) })).toMatchObject({ current: 50 });
+  });
+
+  const snooze = (task) => task.snooze(0);
+  const nextTable = (task) => retry(task, { args: ['b'] });
+  test.each([
+    ['a retry with other arguments', undefined, [report(50), nextTable]],
+    ['a replacement', undefined, [report(50), (task) => task.replace(shop.app.signature(task.name, { args: ['b'] }))]],
+    ['a snooze after further progress', undefined, [report(40), report(50), snooze]],
+    ['a plain retry at the last row', undefined, [report(99), retry]],
+    ['a plain retry at the last batch', undefined, [report(60), report(80), retry]],
+    ['a plain retry with an unknown total', undefined, [report(40, 0), report(50, 0), retry]],
+    ['a snooze without further progress', 40, [report(40), snooze]],
+    ['a plain retry in the middle', 40, [report(40), report(50), retry]],
+    ['a retry for an error at the last row', 40, [report(99), (task) => retry(task, { exc: new Error('x') })]],
+    ['a save, and a retry with other arguments', 60, [report(50), save({ next: 60 }), nextTable]],
+  ])('followed by %s leaves the position %s', async (_name, next, actions) => {
+    expect((await play([[(task) => pause(task, { next: 40 })], [load, ...actions], [load]])).next).toBe(next);
+    expect(shop.warnings()).toEqual([]);
+  });
+});
+
+describe('a list', () => {
+  const clear = (task) => task.checkpoint.clear();
+  test.each([
+    ['an earlier run has saved', [[report(2, 4), retry], [list]]],
+    [
+      "only the resume's message has",
+      [
+        [report(2, 4), pause],
+        [clear, list],
+      ],
+    ],
+  ])('ignores the progress that %s', async (_name, runs) => {
+    expect(await play(runs)).toEqual(ROWS);
+  });
+
+  test.each([
+    { last_index: 1 },
+    { current: 2, total: 4, timestamp: '2026-01-01T00:00:00.123456' },
+    { current: 2, total: 4, timestamp: '2026-01-01T00:00:00.123Z' },
+  ])("starts at the handler's %j", async (data) => {
+    expect(await play([[save(data), retry], [list]])).toEqual([2, 3]);
+  });
+});
+
+describe('a worker changes no outcome, but warns', () => {
+  const session = defineResource({ name: 'the session', open: () => ({}), commit() {}, rollback() {} });
+  const begin = (task) => task.resource(session);
+  const done = () => 'done';
+  const saveInCatch = (action, data) => (task) =>
+    action(task).catch((error) => task.checkpoint.save(data).then(() => Promise.reject(error)));
+  const cursor = (task) =>
+    task.processWithCursor({ start: -1, read: (after) => ROWS.slice(after + 1), cursorOf: (row) => row }, done);
+  const nextTable = (task) => retry(task, { args: ['b'] });
+  const byObject = (task) => task.processWithCheckpoints(ROWS, done, { idOf: (row) => ({ row }) });
+  const [onProgress, withParameter] = [{ pauseOnProgress: true }, { params: ['resume_from'] }];
+  const note = { note: 'x' };
+
+  test.each([
+    { of: 'an ignored pause', runs: [[askPause, report(50), done]], result: 'done', says: 'pauseOnProgress' },
+    {
+      of: 'a catch that rewinds a pause',
+      runs: [[askPause, saveInCatch(report(50), { current: 49 })], [load]],
+      options: onProgress,
+      result: { current: 49 },
+      says: 'rethrow a Pause',
+    },
+    {
+      of: 'a pause whose progress is not saved',
+      runs: [[save(note), retry], [load, report(40), askPause, report(50)], [load]],
+      options: onProgress,
+      result: note,
+      says: 'its own older checkpoint',
+    },
+    {
+      of: "a catch that replaces a list's checkpoint",
+      runs: [[saveInCatch(halfList, note)], [list]],
+      result: ROWS,
+      says: 'unfinished list',
+    },
+    {
+      of: "a hook that replaces a list's checkpoint",
+      runs: [[halfList], [list]],
+      options: { onFailure: save(note) },
+      result: ROWS,
+      says: 'unfinished list',
+    },
+    {
+      of: 'a save before a resumed list',
+      runs: [
+        [save(note), halfList],
+        [save(note), list],
+      ],
+      result: ROWS,
+      says: 'unfinished list',
+    },
+    {
+      of: 'a checkpoint that outlives a rollback',
+      runs: [[load, begin, save({ next: 3 }), pause], [load]],
+      result: { next: 3 },
+      says: 'the session is rolled back',
+    },
+    {
+      of: 'a list that other arguments inherit',
+      runs: [[list, nextTable], [list]],
+      result: [],
+      says: 'a list skips its finished items',
+    },
+    {
+      of: 'a cursor that other arguments inherit',
+      runs: [
+        [cursor, nextTable],
+        [cursor, done],
+      ],
+      result: 'done',
+      says: 'a cursor skips its finished items',
+    },
+    {
+      of: 'a report that may be meant to reset the checkpoint',
+      runs: [[report(10), load, save({ next: 99 }), nextTable], [load]],
+      result: { next: 99 },
+      says: 'save its start',
+    },
+    {
+      of: 'a parameter without a fallback',
+      runs: [
+        [report(50), retry],
+        [report(10), done],
+      ],
+      options: withParameter,
+      result: 'done',
+      says: 'resume_from is empty',
+    },
+    {
+      of: 'ids that are equal as text',
+      runs: [[byObject]],
+      result: { processed: 4, total: 4 },
+      says: 'idOf returns objects',
+    },
+  ])('of $of', async ({ runs, options, result, says }) => {
+    expect(await play(runs, options)).toEqual(result);
+    expect(shop.warnings()).toEqual([expect.stringContaining(says)]);
+  });
+
+  test.each([
+    { of: 'a pause after the last pause point', runs: [[(task) => task.pausePoint(), askPause, report(100)]] },
+    { of: 'a save after a finished list', runs: [[list, save(note)]] },
+    {
+      of: 'a save before a list that has not begun',
+      runs: [
+        [save({ next: 1 }), retry],
+        [load, save({ next: 2 }), list],
+      ],
+    },
+    { of: 'a save before the transaction', runs: [[load, save({ next: 3 }), begin, retry], [load]] },
+    { of: 'a list that is retried with the same arguments', runs: [[list, retry], [list]] },
+    {
+      of: 'a parameter with a fallback',
+      runs: [
+        [report(50), retry],
+        [load, report(60)],
+      ],
+      options: withParameter,
+    },
+  ])('not of $of', async ({ runs, options }) => {
+    await play(runs, options);
+    expect(shop.warnings()).toEqual([]);
+  });
+});
