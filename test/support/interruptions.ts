@@ -63,7 +63,7 @@ export const PLANS: readonly Plan[] = Object.entries(KINDS).flatMap(([kind, time
 function expectedRows({ kind, stops }: Plan): string {
   let [rows, saved] = ['', 0];
   for (const [run, [stop, end]] of [...stops, ['end', TOTAL] as const].entries()) {
-    for (let row = saved; row < end; row += 1) rows += row;
+    for (let row = saved; row < end; row += 1) rows += String(row);
     const isCheck = kind === 'list after a check in the first run' && run === 0;
     if (kind === 'pausePoint' ? stop === 'pause' : !isCheck) saved = end;
   }
@@ -85,7 +85,7 @@ export async function expectPositionsKept(broker: string, plans: readonly Plan[]
   const { checkouts = [], args = ['-c', String(plans.length)], resume = resumeAll } = setup;
   const count = async (...command: [string, ...string[]]) => Number(await app.broker.command(...command));
   const keys = new BrokerKeys();
-  const jobs = [];
+  const jobs: { plan: Plan; id: string }[] = [];
   for (const plan of plans) jobs.push({ plan, id: await manager.createJob(plan.kind, { kwargs: { plan } }) });
   expect(jobs.length).toBeGreaterThan(0);
 
@@ -96,8 +96,11 @@ export async function expectPositionsKept(broker: string, plans: readonly Plan[]
     if (checkout !== undefined) copyFileSync(MODULE, module);
     // A retry goes to a queue that only the later workers consume.
     const queues = ['celery', 'after-run-1', 'after-run-2'].slice(0, run + 1).join(',');
-    const worker = await startWorker({ broker }, { app: module, args: [...args, '-Q', queues], checkout });
-    const stoppedBy = (...stops: string[]) => jobs.filter(({ plan }) => stops.includes(plan.stops[run]?.[0]));
+    const worker = await startWorker(
+      { broker },
+      { app: module, args: [...args, '-Q', queues], ...(checkout && { checkout }) },
+    );
+    const stoppedBy = (...stops: string[]) => jobs.filter(({ plan }) => stops.includes(plan.stops[run]?.[0] ?? ''));
     await until(
       `run ${run + 1} of each job has begun`,
       async () =>
@@ -115,7 +118,8 @@ export async function expectPositionsKept(broker: string, plans: readonly Plan[]
     expect(usageWarnings(worker.output())).toEqual([]);
     await endLeases(app.broker);
     const stopped = stoppedBy('pause', 'failure');
-    for (const [index, id] of (await resume(stopped.map((job) => job.id))).entries()) stopped[index].id = id;
+    const ids = await resume(stopped.map((job) => job.id));
+    for (const [index, job] of stopped.entries()) job.id = ids[index] as string;
   }
 
   const outcomes = jobs.map(async ({ plan, id }) => {

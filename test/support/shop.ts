@@ -28,3 +28,9 @@ export function openShop(url: string, settings: Record<string, unknown> = {}) {
     start: () => testWorker(app).start(),
   };
 }
+
+export async function resultOf(
+  sent: Promise<{ get(options: { timeout: number }): Promise<unknown> }>,
+): Promise<unknown> {
+  return (await sent).get({ timeout: 60 });
+}

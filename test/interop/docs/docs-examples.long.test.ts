@@ -14,6 +14,7 @@ import { createProgram } from '../../../src/cli/program.ts';
 import { isTest, isTracing, writeExamples, type Example } from '../../support/examples.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { findPython, startWorker } from '../../support/processes.ts';
+import { usageWarnings } from '../../support/usage-warnings.ts';
 
 const run = promisify(execFile);
 const databases = new Map<string, string>();
@@ -70,12 +71,13 @@ test('the examples in the docs run and print what their comments say', async () 
   // An example's own settings override these variables.
   const env = { ...process.env, REDIS_URL: broker, REDIS_BACKEND_URL: backend, NODE_OPTIONS: '' };
   const options = { cwd: folder, env, timeout: 120_000 };
-  autoClose(await startWorker({ broker, backend }, { app: join(folder, 'all.ts'), env }));
+  const worker = autoClose(await startWorker({ broker, backend }, { app: join(folder, 'all.ts'), env }));
 
-  const { stdout } = await run(process.execPath, ['--import', 'tsx', 'run.mjs'], options);
+  const { stdout, stderr } = await run(process.execPath, ['--import', 'tsx', 'run.mjs'], options);
   const printed = JSON.parse(stdout) as Record<string, string[]>;
   const wrong = scripts.filter(({ title, prints }) => !prints.every((text) => printed[title]?.includes(text)));
   expect(wrong.map(({ title, prints }) => ({ title, prints, printed: printed[title] }))).toEqual([]);
+  expect(usageWarnings(worker.output() + stderr)).toEqual([]);
 
   await run(
     process.execPath,

@@ -13,6 +13,7 @@ import { modelFile } from '../../../examples/matchbot/embeddings/files.ts';
 import { autoClose, tempFolder } from '../../support/fixture.ts';
 import { keptLog, script } from '../../support/scripts.ts';
 import { startSentrySink } from '../../support/sentry-sink.ts';
+import { exampleWarnings } from '../../support/usage-warnings.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 
@@ -120,4 +121,8 @@ test('sendEmail retries after a temporary SMTP error, and fails after a permanen
   expect(await runTask(sendEmail, { args: [report, 'sales@example.com'] })).toMatchObject({
     outcome: { kind: 'failure' },
   });
+});
+
+test('the matchbot example causes no warning about its use of celeriac', () => {
+  expect(exampleWarnings('matchbot')).toEqual([]);
 });

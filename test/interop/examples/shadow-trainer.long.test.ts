@@ -11,6 +11,7 @@ import { runTask } from 'celeriac/testing';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { keptLog, script } from '../../support/scripts.ts';
+import { exampleWarnings } from '../../support/usage-warnings.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 await (await script('example/packages')).installExample('shadow-trainer', keptLog());
@@ -31,6 +32,7 @@ const missing = await programFolders(['ffmpeg'], keptLog()).then(
     expect(stdout).toContain('Both managers made the same video.');
     expect(stdout.match(/The Python worker saved .*/g)).toEqual(['The Python worker saved new.mp4 as video 1.']);
     expect(stdout).toMatch(/Rendering frame \d+ of 250/);
+    expect(exampleWarnings('shadow-trainer')).toEqual([]);
     const folder = /'(\S+)\/new\.mp4'/.exec(stdout)?.[1] as string;
     rmSync(folder, { recursive: true });
 

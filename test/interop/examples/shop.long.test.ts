@@ -12,6 +12,7 @@ import { launch, startWorker, type RunningWorker } from '../../support/processes
 import { freePort } from '../../support/redis.ts';
 import { keptLog, script } from '../../support/scripts.ts';
 import { until } from '../../support/until.ts';
+import { usageWarnings } from '../../support/usage-warnings.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const shop = join(root, 'examples', 'shop');
@@ -112,6 +113,7 @@ describe('with kills', () => {
     await until('both copies of each chain', () => idsOf('mails.confirm').length >= 12);
     for (const task of ['payments.capture', 'shipping.book', 'mails.confirm'])
       expect(new Set(idsOf(task)).size).toBe(6);
+    expect(usageWarnings(log())).toEqual([]);
     expect(log()).toMatch(/shipping\.book\S+ retry: .*\(snoozed\)/u);
     expect(await Promise.all(['payments', 'shipments', 'sales', 'mails'].map(count))).toEqual([6, 6, 6, 7]);
     expect(await sql`SELECT id FROM orders JOIN payments ON id = order_id AND amount = total`).toHaveLength(6);

@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { exampleWarnings } from '../../support/usage-warnings.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const logOf = (name: string): string => readFileSync(join(root, '.cache', 'example', 'synapse', `${name}.log`), 'utf8');
@@ -52,4 +53,8 @@ test('each task runs in the queue of its route', () => {
 
 test("the synapse example's periodic health check finds its two workers", () => {
   expect(printed).toMatch(/healthy: (data|llm)@\S+, (data|llm)@/);
+});
+
+test('the synapse example causes no warning about its use of celeriac', () => {
+  expect(exampleWarnings('synapse')).toEqual([]);
 });

@@ -20,7 +20,7 @@ test.each(['never', 'at the start', 'at each row'])(
 
 test('a job keeps its position in pool prefork', async () => {
   const plans = PLANS.filter(
-    ({ kind, reports, stops }) => kind === 'save' && reports === 'at each row' && stops[1][1] === 3,
+    ({ kind, reports, stops }) => kind === 'save' && reports === 'at each row' && stops[1]?.[1] === 3,
   );
   // Four jobs of each round keep their child until the kill.
   await expectPositionsKept(server.freshDb(), plans, { args: ['-P', 'prefork', '-c', '5'] });

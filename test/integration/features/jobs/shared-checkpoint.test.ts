@@ -1,7 +1,7 @@
 /** The handler, its reported progress and its first list share one checkpoint: who may replace it, and the warnings. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
-import { defineResource } from '../../../../src/index.ts';
+import { defineResource, type TaskContext } from '../../../../src/index.ts';
 import { useRedis } from '../../../support/fixture.ts';
 import { openShop } from '../../../support/shop.ts';
 import { until } from '../../../support/until.ts';
@@ -10,28 +10,30 @@ const server = useRedis();
 let shop: ReturnType<typeof openShop>;
 beforeEach(() => void (shop = openShop(server.freshDb())));
 
+type Action = (task: TaskContext) => unknown;
+
 const ROWS = [0, 1, 2, 3];
-const retry = (task, options = {}) => task.retry({ countdown: 0, ...options });
-const askPause = (task) => shop.jobs.pauseJob(task.request.id);
-const pause = (task, data?) => askPause(task).then(() => task.pausePoint(data));
-const load = (task) => task.checkpoint.load();
+const retry = (task: TaskContext, options = {}) => task.retry({ countdown: 0, ...options });
+const askPause = (task: TaskContext) => shop.jobs.pauseJob(task.request.id);
+const pause = (task: TaskContext, data?: unknown) => askPause(task).then(() => task.pausePoint(data));
+const load = (task: TaskContext) => task.checkpoint.load();
 const fail = () => Promise.reject(new Error('a bad row'));
-const save = (data) => (task) => task.checkpoint.save(data);
+const save = (data: unknown) => (task: TaskContext) => task.checkpoint.save(data);
 const report =
-  (current, total = 100, extra = {}) =>
-  (task) =>
+  (current: number, total = 100, extra = {}) =>
+  (task: TaskContext) =>
     task.progress(current, total, '', extra);
-const halfList = (task) => task.processWithCheckpoints(ROWS, (row) => row === 2 && fail());
+const halfList = (task: TaskContext) => task.processWithCheckpoints(ROWS, (row) => row === 2 && fail());
 
 /** Returns the rows that the list has processed in this run. */
-async function list(task) {
-  const rows = [];
+async function list(task: TaskContext) {
+  const rows: number[] = [];
   await task.processWithCheckpoints(ROWS, (row) => rows.push(row));
   return rows;
 }
 
 /** Runs a job in which each run has a list of actions, resumes it when it stops, and returns its last action's result. */
-async function play(runs, options = {}) {
+async function play(runs: Action[][], options: object = {}) {
   const { app, jobs, reaches, start } = shop;
   const left = [...runs];
   let hasReturned = false;
@@ -39,7 +41,7 @@ async function play(runs, options = {}) {
   const job = app.task(randomUUID(), { bind: true, job: true, afterReturn, ...options }, async (task, _table = 'a') => {
     let result;
     hasReturned = false;
-    for (const action of left.shift()) result = await action(task);
+    for (const action of left.shift() ?? []) result = await action(task);
     return result;
   });
   await start();
@@ -48,7 +50,7 @@ async function play(runs, options = {}) {
     if (status === 'failed') await until('the hooks have run', () => hasReturned);
     if (status !== 'completed' && left.length > 0) continue;
     expect(left).toEqual([]);
-    return app.asyncResult(id).get();
+    return (await app.asyncResult(id).get()) as { next?: number };
   }
 }
 
@@ -77,27 +79,37 @@ describe('progress in a later run', () => {
     expect(await play(runs, { onFailure: save({ error: 'x' }) })).toMatchObject({ current: 50 });
   });
 
-  const snooze = (task) => task.snooze(0);
-  const nextTable = (task) => retry(task, { args: ['b'] });
+  const snooze = (task: TaskContext) => task.snooze(0);
+  const nextTable = (task: TaskContext) => retry(task, { args: ['b'] });
   test.each([
     ['a retry with other arguments', undefined, [report(50), nextTable]],
-    ['a replacement', undefined, [report(50), (task) => task.replace(shop.app.signature(task.name, { args: ['b'] }))]],
+    [
+      'a replacement',
+      undefined,
+      [report(50), (task: TaskContext) => task.replace(shop.app.signature(task.name, { args: ['b'] }))],
+    ],
     ['a snooze after further progress', undefined, [report(40), report(50), snooze]],
     ['a plain retry at the last row', undefined, [report(99), retry]],
     ['a plain retry at the last batch', undefined, [report(60), report(80), retry]],
     ['a plain retry with an unknown total', undefined, [report(40, 0), report(50, 0), retry]],
     ['a snooze without further progress', 40, [report(40), snooze]],
     ['a plain retry in the middle', 40, [report(40), report(50), retry]],
-    ['a retry for an error at the last row', 40, [report(99), (task) => retry(task, { exc: new Error('x') })]],
+    [
+      'a retry for an error at the last row',
+      40,
+      [report(99), (task: TaskContext) => retry(task, { exc: new Error('x') })],
+    ],
     ['a save, and a retry with other arguments', 60, [report(50), save({ next: 60 }), nextTable]],
   ])('followed by %s leaves the position %s', async (_name, next, actions) => {
-    expect((await play([[(task) => pause(task, { next: 40 })], [load, ...actions], [load]])).next).toBe(next);
+    expect((await play([[(task: TaskContext) => pause(task, { next: 40 })], [load, ...actions], [load]])).next).toBe(
+      next,
+    );
     expect(shop.warnings()).toEqual([]);
   });
 });
 
 describe('a list', () => {
-  const clear = (task) => task.checkpoint.clear();
+  const clear = (task: TaskContext) => task.checkpoint.clear();
   test.each([
     ['an earlier run has saved', [[report(2, 4), retry], [list]]],
     [
@@ -122,14 +134,18 @@ describe('a list', () => {
 
 describe('a worker changes no outcome, but warns', () => {
   const session = defineResource({ name: 'the session', open: () => ({}), commit() {}, rollback() {} });
-  const begin = (task) => task.resource(session);
+  const begin = (task: TaskContext) => task.resource(session);
   const done = () => 'done';
-  const saveInCatch = (action, data) => (task) =>
-    action(task).catch((error) => task.checkpoint.save(data).then(() => Promise.reject(error)));
-  const cursor = (task) =>
+  const saveInCatch = (action: (task: TaskContext) => Promise<unknown>, data: unknown) => (task: TaskContext) =>
+    action(task).catch(async (error: unknown) => {
+      await task.checkpoint.save(data);
+      throw error;
+    });
+  const cursor = (task: TaskContext) =>
     task.processWithCursor({ start: -1, read: (after) => ROWS.slice(after + 1), cursorOf: (row) => row }, done);
-  const nextTable = (task) => retry(task, { args: ['b'] });
-  const byObject = (task) => task.processWithCheckpoints(ROWS, done, { idOf: (row) => ({ row }) });
+  const nextTable = (task: TaskContext) => retry(task, { args: ['b'] });
+  const byObject = (task: TaskContext) =>
+    task.processWithCheckpoints(ROWS, done, { idOf: (row) => ({ row }) as never });
   const [onProgress, withParameter] = [{ pauseOnProgress: true }, { params: ['resume_from'] }];
   const note = { note: 'x' };
 
@@ -220,7 +236,10 @@ describe('a worker changes no outcome, but warns', () => {
   });
 
   test.each([
-    { of: 'a pause after the last pause point', runs: [[(task) => task.pausePoint(), askPause, report(100)]] },
+    {
+      of: 'a pause after the last pause point',
+      runs: [[(task: TaskContext) => task.pausePoint(), askPause, report(100)]],
+    },
     { of: 'a save after a finished list', runs: [[list, save(note)]] },
     {
       of: 'a save before a list that has not begun',
