@@ -132,15 +132,20 @@ function isRequiredKeyword(parameter: PythonParameter): boolean {
   return parameter.kind === 'keyword' && !('default' in parameter);
 }
 
-export function imports(tasks: readonly PythonTask[], appFile: string, helpers: readonly string[] = []): string {
-  const types = tasks.flatMap(({ parameters, result }) => [result, ...parameters.map(({ type }) => type)]);
+/** Returns the names of celeriac's classes for Python's values that occur in the types. */
+export function valueClassesIn(types: readonly string[]): string[] {
   const words = new Set(
     types
       .join(' ')
       .replace(/"(?:[^"\\]|\\.)*"/gu, '')
       .split(/\W+/u),
   );
-  const used = [...['Decimal', 'PlainDate', 'PlainTime', 'Uuid'].filter((name) => words.has(name)), ...helpers];
+  return ['Decimal', 'PlainDate', 'PlainTime', 'Uuid'].filter((name) => words.has(name));
+}
+
+export function imports(tasks: readonly PythonTask[], appFile: string, helpers: readonly string[] = []): string {
+  const types = tasks.flatMap(({ parameters, result }) => [result, ...parameters.map(({ type }) => type)]);
+  const used = [...valueClassesIn(types), ...helpers];
   return `${used.length === 0 ? '' : `import type { ${used.join(', ')} } from 'celeriac';\n`}import { app } from '${appFile}';\n`;
 }
 

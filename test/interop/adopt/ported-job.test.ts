@@ -7,7 +7,7 @@ import { findPython, python, startWorker, type RunningWorker } from '../../suppo
 import { startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
-const SHOP = `import os
+const SHOP = `import datetime, os, uuid
 from celery import Celery
 url = os.environ['REDIS_URL']
 app = Celery('shop', broker=url, backend=os.environ.get('SHOP_RESULTS', url))
@@ -29,8 +29,27 @@ def numbered(self, resume_from=0): pass
 def unbound(**kwargs): pass
 @app.task
 def linked(batch_name, original_job_id=None): pass
+@app.task
+def spelled(user_id, userId): pass
+@app.task
+def search(keywords, **kwargs): pass
+@app.task
+def typed(orders: list[uuid.UUID], day: datetime.date): pass
 `;
-const TASKS = ['rows', 'loose', 'starred', 'declared', 'retried', 'dated', 'numbered', 'unbound', 'linked'];
+const TASKS = [
+  'rows',
+  'loose',
+  'starred',
+  'declared',
+  'retried',
+  'dated',
+  'numbered',
+  'unbound',
+  'linked',
+  'spelled',
+  'search',
+  'typed',
+];
 
 /** Processes ten items. Without a checkpoint, it waits for a pause before the seventh. */
 const bodyWith = (checkpoint: string): string => `const saved = ${checkpoint};
@@ -71,6 +90,8 @@ beforeAll(async () => {
     await task.checkpoint.save({ next: 6 });
     throw task.retry({ countdown: 0 });`,
   );
+  fillIn('spelled', 'return [userId, userId2];');
+  fillIn('search', 'return [keywords, keywords2];');
   worker = await startWorker(
     { broker: '' },
     { app: project.path('tasks.ts'), args: ['-Q', 'celery'], env: project.env },
@@ -117,6 +138,19 @@ test('a skeleton falls back to the checkpoint and names the pause points, unless
     'declared',
     'retried',
   ]);
+});
+
+test.each([
+  ['spelled', "{'userId': 2, 'user_id': 1}", [1, 2]],
+  ['search', "{'keywords': 1, 'page': 2}", [1, { page: 2 }]],
+])('the skeleton of %s keeps similar names apart', async (name, kwargs, result) => {
+  const call = `print(json.dumps(app.send_task('shop.${name}', kwargs=${kwargs}).get(timeout=60)))`;
+  expect(await python({ broker: url }, call)).toEqual(result);
+});
+
+test("a skeleton says once to convert Python's values for libraries", () => {
+  const advice = TASKS.flatMap((name) => project.read(`moved/${name}.ts`).match(/.*String\(value\).*/gu) ?? []);
+  expect(advice).toEqual([expect.stringContaining('// A PlainDate or Uuid')]);
 });
 
 test('a skeleton points to task.checkpoint.load() if the checkpoint would be among its keywords', () => {
