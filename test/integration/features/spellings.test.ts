@@ -5,6 +5,7 @@ import { z } from 'zod';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
+import { openShop } from '../../support/shop.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
@@ -134,4 +135,33 @@ test.each([
   await until('the job is paused', async () => (await first.state()) === 'PAUSED');
   const resumed = await app.sendTask('import', { kwargs: { resume_from: { next: 6 }, original_job_id: 'first' } });
   expect(await resumed.get({ timeout: 60 })).toEqual(['page 2', 'import 9']);
+});
+
+test('the key 0.tenant_id also finds a field other than the first', async () => {
+  const app = newApp();
+  const args = z.object({ orderId: z.number(), tenantId: z.number() });
+  app.task('order', { args, unique: { by: '0.tenant_id' } }, () => null);
+  await expectSecondSkipped(
+    app,
+    [7, 7, 8].map((tenant, order) => ({ args: [{ order_id: order, tenant_id: tenant }] })),
+  );
+});
+
+describe.each(LOCKS)('a lock of %s on all arguments is released', (library, lock) => {
+  test.each(['retry', 'resume', 'retry and resume'])('after a %s', async (events) => {
+    const { app, jobs, reaches, start } = openShop(server.freshDb());
+    const left = events.split(' and ');
+    app.task('order', { bind: true, job: true, pythonLock: { library } }, async (task, orderId: number) => {
+      const event = left.shift();
+      if (event === 'retry') throw task.retry({ kwargs: { orderId }, countdown: 0 });
+      if (event === 'resume') await jobs.pauseJob(task.request.id);
+      await task.pausePoint({ next: 1 });
+    });
+    await app.broker.command('SET', lock, '1');
+    await start();
+    const sent = await app.sendTask('order', { kwargs: { order_id: 7 } });
+    if ((await reaches(sent.id, 'paused', 'completed')) === 'paused') await jobs.resumeJob(sent.id);
+    await sent.get({ timeout: 60 });
+    expect(await app.broker.command('EXISTS', lock)).toBe(0);
+  });
 });
