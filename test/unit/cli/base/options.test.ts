@@ -1,4 +1,4 @@
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import {
   queueListWarning,
@@ -14,6 +14,7 @@ import {
   umask,
   wholeNumber,
 } from '../../../../src/cli/base/options.ts';
+import { createProgram } from '../../../../src/cli/program.ts';
 import { readVariables, envVariableNames } from '../../../../src/cli/base/variables.ts';
 
 describe('the option parser', () => {
@@ -167,4 +168,23 @@ describe('options from the environment', () => {
   ])('%j is a usage error', (env, message) => {
     expect(() => parse(['worker'], env)).toThrow(message);
   });
+});
+
+test.each([
+  ['dead-letter discard', '--queue', true],
+  ['dead-letter requeue', '--queue', true],
+  ['tasks rerun', '--name', true],
+  ['tasks rerun', '--search', true],
+  ['migrate', '--queues', true],
+  ['control', '--destination', true],
+  ['tasks list', '--name', false],
+])('%s warns that an empty %s makes it change everything: %s', async (path, option, warns) => {
+  let command: Command = await createProgram();
+  for (const name of path.split(' ')) command = command.commands.find((each) => each.name() === name) as Command;
+  const write = jest.spyOn(process.stderr, 'write').mockReturnValue(true);
+  command.parseOptions([option, '']);
+  readVariables(command, {});
+  const written = write.mock.calls.flat();
+  write.mockRestore();
+  expect(written).toEqual(warns ? [expect.stringContaining(`${option} is empty`)] : []);
 });
