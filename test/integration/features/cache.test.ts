@@ -1,0 +1,181 @@
+/** The option `cache`: a call gets its own result, and only that of a run that has succeeded. */
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { randomUUID } from 'node:crypto';
+import { z } from 'zod';
+import { BaseTask, defineResource, type Middleware, type SendOptions, type TaskContext } from '../../../src/index.ts';
+import { useRedis } from '../../support/fixture.ts';
+import { openShop, resultOf } from '../../support/shop.ts';
+import { until } from '../../support/until.ts';
+
+const server = useRedis();
+let shop: ReturnType<typeof openShop>;
+beforeEach(() => void (shop = openShop(server.freshDb())));
+
+const entries = async (): Promise<string[]> =>
+  ((await shop.app.broker.command('KEYS', 'celeriac:cache:*')) as string[])
+    .map((key) =>
+      key
+        .split(':')
+        .slice(3)
+        .join(':')
+        .replace(/#[\da-f]{64}/u, '#hash'),
+    )
+    .toSorted();
+
+describe('a cached task returns what the same task returns without a cache', () => {
+  let runs = 0;
+  const show = (...values: unknown[]): string => {
+    runs += 1;
+    return JSON.stringify(values);
+  };
+  const each = (...values: unknown[]): SendOptions[] => values.map((value) => ({ args: [value] }));
+  const byId = (id: unknown) => show(id);
+  const byUser = (user: unknown) => show(user);
+  const ids = [{ kwargs: { id: 1 } }, { kwargs: { id: 2 } }];
+  const tenants = ['a', 'b'].map((tenant) => ({ args: [1], headers: { tenant } }));
+  const byTenant = (task: TaskContext, id: unknown) => show(task.request.headers['tenant'], id);
+  const renaming = z.object({ id: z.number() }).transform(({ id }) => ({ userId: id }));
+  const hashes = ['#hash', '#hash'];
+  const withDefault = [{ args: [] }, ...each(null, 7)];
+
+  test.each<
+    [
+      key: string,
+      handler: (...args: never[]) => string,
+      calls: SendOptions[],
+      names: string[],
+      options: object,
+      warning: string | null,
+    ]
+  >([
+    ['{id}', byId, each(1, 'a:b'), ['1', 'a%3Ab'], {}, null],
+    ['{ id }', byId, ids, ['1', '2'], {}, null],
+    ['user:{user.id}', byUser, each({ id: 1 }, { id: 2 }), ['user:1', 'user:2'], {}, null],
+    ['{user.teamIds.0}', byUser, each({ team_ids: [1] }, { team_ids: [2] }), ['1', '2'], {}, null],
+    [
+      '{user.id}',
+      byUser,
+      each({ id: 1 }, { id: 2 }),
+      ['1', '2'],
+      { args: z.object({ user: z.object({ id: z.number() }) }) },
+      null,
+    ],
+    ['{header:tenant}:{id}', byTenant, tenants, ['a:1', 'b:1'], { bind: true }, null],
+    ['{limit}', (limit = 5) => show(limit), withDefault, ['7', '=null', 'null'], {}, null],
+    ['{after}', (after = null) => show(after), withDefault, ['7', 'null'], {}, null],
+    ['renamed:{id}', byUser, ids, ['renamed:#hash', 'renamed:#hash'], { args: renaming }, null],
+    ['{id:05d}', byId, ids, hashes, {}, 'all arguments'],
+    ['{}', byId, ids, hashes, {}, 'all arguments'],
+    ['{user.uid}', byUser, each({ id: 1 }, { id: 2 }), hashes, {}, 'all arguments'],
+    ['{header:tenant}', byId, ids, hashes, {}, 'all arguments'],
+    ['{my-app}:{id}', byId, ids, ['{my-app}:1', '{my-app}:2'], {}, 'that text'],
+    ['rates', (_unused: number) => show(), each(1, 2), ['rates'], {}, 'names no argument'],
+    ['constant', () => show(), [{}], ['constant'], {}, null],
+  ])('with the key %s', async (key, handler, calls, names, options, warning) => {
+    const { app } = shop;
+    const cached = app.task(randomUUID(), { ...options, cache: { key } }, handler);
+    const plain = app.task('plain', options, handler);
+    await shop.start();
+    const resultsOf = async ({ name }: { name: string }): Promise<unknown[]> => {
+      const results = [];
+      for (const call of [...calls, ...calls]) results.push(await resultOf(app.sendTask(name, call)));
+      return results;
+    };
+    const expected = await resultsOf(plain);
+    runs = 0;
+    expect(await resultsOf(cached)).toEqual(expected);
+    expect([await entries(), runs]).toEqual([names, names.length]);
+    expect(shop.warnings()).toEqual(warning === null ? [] : [expect.stringContaining(warning)]);
+  });
+
+  test('with a value that has only private fields, by not caching the call', async () => {
+    const args = z.object({ query: z.string().transform((text) => new URLSearchParams(text)) });
+    const task = shop.app.task('search', { args, cache: { key: '{query}' } }, ({ query }) => query.get('q'));
+    await shop.start();
+    for (const word of ['a', 'b']) expect(await resultOf(task.delay({ query: `q=${word}` }))).toBe(word);
+    expect(shop.warnings()).toEqual([expect.stringContaining('is not cached')]);
+  });
+});
+
+describe('only a run that has succeeded fills the cache', () => {
+  const cache = { key: 'report' };
+
+  test.each(['a resource', 'a middleware', 'a middleware that tries again'])(
+    'so the work is repeated after the commit of %s has failed',
+    async (kind) => {
+      const [table, pending]: [string[], string[]] = [[], []];
+      let commits = 0;
+      const commit = (): void => {
+        const rows = pending.splice(0);
+        if ((commits += 1) === 1) throw new Error('could not serialize access');
+        table.push(...rows);
+      };
+      const transaction = defineResource({ open: () => pending, commit });
+      const middleware: Middleware = (_task, next) => {
+        const attempt = () => next().then(commit);
+        return kind === 'a middleware' ? attempt() : attempt().catch(attempt);
+      };
+      const options = { bind: true, cache, autoretryFor: [Error], defaultRetryDelay: 0 } as const;
+      const task = shop.app.task('book', { ...options, ...(kind !== 'a resource' && { middleware }) }, async (run) =>
+        (kind === 'a resource' ? await run.resource(transaction) : pending).push('row'),
+      );
+      await shop.start();
+      await resultOf(task.delay());
+      expect([table, await entries()]).toEqual([['row'], ['report']]);
+    },
+  );
+
+  test.each(['softTimeLimit', 'timeLimit', 'cancel'])('so a partial result after a %s is not served', async (stop) => {
+    let hasStopped = false;
+    const task = shop.app.task('report', { bind: true, job: true, cache }, async ({ request, signal }) => {
+      if (hasStopped) return 'whole';
+      if (stop === 'cancel') await shop.jobs.cancelJob(request.id);
+      await until('the abort', () => signal.aborted);
+      hasStopped = true;
+      return 'partial';
+    });
+    await shop.start();
+    await task.applyAsync(stop === 'cancel' ? {} : { [stop]: 0.05 });
+    await until('the first run has stopped', () => hasStopped);
+    expect(await resultOf(task.delay())).toBe('whole');
+  });
+
+  test.each<[string, (job: BaseTask) => Promise<unknown>]>([
+    ['checkPauseSignal', (job) => job.checkPauseSignal()],
+    ['a pause point', (job) => job.pausePoint()],
+    ['a list', (job) => job.task.processWithCheckpoints([1], () => null)],
+    ['a step', (job) => job.task.step('a', () => null)],
+  ])('so a partial result after a pause at %s is not kept', async (_place, check) => {
+    class Report extends BaseTask {
+      async run() {
+        await shop.jobs.pauseJob(this.request.id);
+        await check(this).catch(() => undefined);
+        return 'partial';
+      }
+    }
+    const task = shop.app.task('report', { cache }, Report);
+    await shop.start();
+    await shop.reaches((await task.delay()).id, 'completed', 'paused');
+    expect(await entries()).toEqual([]);
+  });
+
+  test('so a handler that outlives its failed middleware stores nothing', async () => {
+    let [hasFailed, handling] = [false, Promise.resolve<unknown>(null)];
+    const middleware: Middleware = (_task, next) => {
+      handling = next();
+      throw new Error('too slow');
+    };
+    const task = shop.app.task('report', { cache, middleware }, () => until('the failure', () => hasFailed));
+    await shop.start();
+    await expect(resultOf(task.delay())).rejects.toThrow('too slow');
+    hasFailed = true;
+    await handling;
+    expect(await entries()).toEqual([]);
+  });
+
+  test('but a middleware finds the entry when next() has returned', async () => {
+    const task = shop.app.task('report', { cache, middleware: (_task, next) => next().then(entries) }, () => 1);
+    await shop.start();
+    expect(await resultOf(task.delay())).toEqual(['report']);
+  });
+});
