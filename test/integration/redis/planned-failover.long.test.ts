@@ -1,4 +1,4 @@
-/** Follows the recipe for a planned failover in docs/run/outages.md, with three Sentinels and a busy worker. */
+/** Follows the recipe for a planned failover in docs/run/outages.md, with three Sentinels, two replicas and a busy worker. */
 import { expect, test } from '@jest/globals';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,19 +17,34 @@ const cli = async ({ port }: TestServer, command: string): Promise<string> =>
 const untilReply = (server: TestServer, command: string, pattern: RegExp): Promise<void> =>
   until(`${command} to match ${pattern}`, async () => pattern.test(await cli(server, command)));
 
-const offsetOf = async (server: TestServer): Promise<number> =>
-  Number(/master_repl_offset:(\d+)/.exec(await cli(server, 'INFO replication'))?.[1]);
+const DOWN_AFTER_MS = 5000;
+
+/** Returns a field of a Sentinel's reply to `SENTINEL MASTER`. */
+const fieldOf = async (sentinel: TestServer, name: string): Promise<number> =>
+  Number(new RegExp(`\\n${name}\\s+\\S+\\s+(\\d+)`).exec(await cli(sentinel, 'SENTINEL MASTER main'))?.[1]);
+
+/** Returns the number of replicas that a master lists with its own offset. */
+async function replicasInSync(master: TestServer): Promise<number> {
+  const info = await cli(master, 'INFO replication');
+  return info.split(`,offset=${/master_repl_offset:(\d+)/.exec(info)?.[1]},`).length - 1;
+}
 
 async function startServers() {
   const noDelay = ['--repl-diskless-sync-delay', '0'];
   const master = await startServer(noDelay);
-  const replica = await startServer([...noDelay, '--replicaof', HOST, String(master.port)]);
-  await untilReply(replica, 'INFO replication', /master_link_status:up/);
-  const settings = [`sentinel monitor main ${HOST} ${master.port} 2`];
+  const following = [...noDelay, '--replicaof', HOST, String(master.port)];
+  // Sentinel promotes the replica with the lower number.
+  const replica = await startServer([...following, '--replica-priority', '1']);
+  for (const each of [replica, await startServer(following)])
+    await untilReply(each, 'INFO replication', /master_link_status:up/);
+  const settings = [
+    `sentinel monitor main ${HOST} ${master.port} 2`,
+    `sentinel down-after-milliseconds main ${DOWN_AFTER_MS}`,
+  ];
   const sentinels = await Promise.all([startSentinel(settings), startSentinel(settings), startSentinel(settings)]);
   for (const sentinel of sentinels) {
     await untilReply(sentinel, 'SENTINEL MASTER main', /num-other-sentinels\s+\$1\s+2/);
-    await untilReply(sentinel, 'SENTINEL REPLICAS main', /master-link-status\s+\$2\s+ok/);
+    await untilReply(sentinel, 'SENTINEL REPLICAS main', /(?:master-link-status\s+\$2\s+ok[^]*){2}/);
   }
   return { master, replica, sentinels };
 }
@@ -86,20 +101,47 @@ test('each call runs once and gets its result if the old master pauses writes un
       expect(await resultsOf(sent)).toEqual(sent.map(({ names }) => names));
     }
   };
-  const failOver = async (): Promise<void> => {
-    await until('the load', () => load.rounds >= 16);
+  const setDownAfter = (ms: number) =>
+    Promise.all(sentinels.map((sentinel) => cli(sentinel, `SENTINEL SET main down-after-milliseconds ${ms}`)));
+  const pause = async (): Promise<void> => {
+    await setDownAfter(120_000);
     await cli(master, 'CLIENT PAUSE 60000 WRITE');
-    await until('the replica to catch up', async () => (await offsetOf(replica)) === (await offsetOf(master)));
+  };
+  const unpause = async (): Promise<void> => {
+    await cli(master, 'CLIENT UNPAUSE');
+    await setDownAfter(DOWN_AFTER_MS);
+  };
+  const failOver = async (): Promise<void> => {
+    const replicas = await fieldOf(sentinels[0], 'num-slaves');
+    // The first attempt is given up, because the replica that Sentinel prefers has lost its link.
+    await cli(replica, 'CONFIG SET masterauth wrong');
+    await cli(replica, 'CLIENT KILL TYPE master');
+    await until('the load', () => load.rounds >= 16);
+    await pause();
+    await untilReply(master, 'INFO replication', new RegExp(`connected_slaves:${replicas - 1}`));
+    await unpause();
+    await ask(replica.port, HOST, [['CONFIG', 'SET', 'masterauth', '']]);
+    await untilReply(replica, 'INFO replication', /master_link_status:up/);
+
+    await pause();
+    await until('all replicas to catch up', async () => (await replicasInSync(master)) === replicas);
+    // An operator is slow. With its usual setting, Sentinel would fail over by itself now.
+    await until(
+      'an overdue ping',
+      async () => (await fieldOf(sentinels[2], 'last-ping-sent')) > DOWN_AFTER_MS + 1000,
+      40_000,
+    );
+    expect(await cli(sentinels[2], 'SENTINEL MASTER main')).toMatch(/\nflags\s+\S+\s+master\r/);
     await cli(sentinels[2], 'SENTINEL FAILOVER main');
     // A Sentinel can hear of the new master two seconds late, which outlasts a sender's retries. And on the one that
     // leads the failover, GET-MASTER-ADDR-BY-NAME changes before the address that clients get.
     for (const sentinel of sentinels) {
-      await untilReply(sentinel, 'SENTINEL MASTER main', new RegExp(`\\bport\\s+\\S+\\s+${replica.port}\\b`));
+      await until('the new master', async () => (await fieldOf(sentinel, 'port')) === replica.port);
     }
     touch('promoted');
     const demote = async (): Promise<void> => {
       await cli(master, `REPLICAOF ${HOST} ${replica.port}`);
-      await cli(master, 'CLIENT UNPAUSE');
+      await unpause();
     };
     const [sent] = await Promise.all([sendEachKind(client, 'sent in the pause'), demote()]);
     calls.push(...sent);
