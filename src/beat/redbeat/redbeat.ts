@@ -23,7 +23,7 @@ export interface RedBeatEntryOptions {
   readonly name: string;
   /** The name of the task to send. */
   readonly task: string;
-  /** When the task runs: `schedule(30)`, `crontab({ hour: 7 })`, or an interval in seconds. */
+  /** When the task runs: `schedule(30)`, `crontab({ hour: 7, minute: 0 })`, or an interval in seconds. */
   readonly schedule: Schedule | number;
   /** The positional arguments of each call. */
   readonly args?: readonly unknown[];
