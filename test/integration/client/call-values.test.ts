@@ -108,6 +108,14 @@ describe("a schema's whole input", () => {
     expect(await resultOf(chain(echo.s(), shop.app.signature('delete')).applyAsync())).toEqual(input);
   });
 
+  test('does not vanish if it has a key that the schema drops', async () => {
+    const input = { filter: { status: 'spam' }, dryRun: true };
+    const task = shop.app.task('delete', { args: deletion }, (given) => given);
+    expect(await task.run({ ...input, note: 'x' } as typeof input)).toEqual(input);
+    // This one has a field of the filter, and so is the first argument.
+    expect(await task.run({ status: 'spam', dryRun: true } as never)).toEqual({ ...input, dryRun: false });
+  });
+
   test('is not assumed if the first field has only renamed its keys', async () => {
     const limit = z.number().optional();
     const page = z
