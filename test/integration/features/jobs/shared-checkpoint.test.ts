@@ -1,7 +1,7 @@
 /** The handler, its reported progress and its first list share one checkpoint: who may replace it, and the warnings. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
-import { defineResource, type TaskContext } from '../../../../src/index.ts';
+import { Decimal, defineResource, type TaskContext } from '../../../../src/index.ts';
 import { useRedis } from '../../../support/fixture.ts';
 import { openShop } from '../../../support/shop.ts';
 import { until } from '../../../support/until.ts';
@@ -93,6 +93,8 @@ describe('progress in a later run', () => {
     ['a plain retry at the last batch', undefined, [report(60), report(80), retry]],
     ['a plain retry with an unknown total', undefined, [report(40, 0), report(50, 0), retry]],
     ['a snooze without further progress', 40, [report(40), snooze]],
+    ['a snooze at a position in text', 40, [report('40' as never), snooze]],
+    ['a snooze at a Decimal position', 40, [report(new Decimal('40') as never), snooze]],
     ['a plain retry in the middle', 40, [report(40), report(50), retry]],
     [
       'a retry for an error at the last row',
