@@ -126,16 +126,21 @@ describe('only a run that has succeeded fills the cache', () => {
   );
 
   test.each(['softTimeLimit', 'timeLimit', 'cancel'])('so a partial result after a %s is not served', async (stop) => {
-    let hasStopped = false;
+    let [hasStarted, hasStopped] = [false, false];
     const task = shop.app.task('report', { bind: true, job: true, cache }, async ({ request, signal }) => {
       if (hasStopped) return 'whole';
+      hasStarted = true;
       if (stop === 'cancel') await shop.jobs.cancelJob(request.id);
       await until('the abort', () => signal.aborted);
       hasStopped = true;
       return 'partial';
     });
     await shop.start();
-    await task.applyAsync(stop === 'cancel' ? {} : { [stop]: 0.05 });
+    // On a busy machine, the hard limit can end a run before its handler starts.
+    await until('a run has reached the handler', async () => {
+      await resultOf(task.applyAsync(stop === 'cancel' ? {} : { [stop]: 0.05 })).catch(() => undefined);
+      return hasStarted;
+    });
     await until('the first run has stopped', () => hasStopped);
     expect(await resultOf(task.delay())).toBe('whole');
   });
