@@ -1,4 +1,4 @@
-/** What each format has added. With data.long.test.ts, a run of all releases would exceed the time limit of one file. */
+/** What formats 2 to 5 have added. In one file with the other data, a run of all releases would exceed its time limit. */
 import { expect, test } from '@jest/globals';
 import { runCheck } from '../support/released-check.ts';
 
@@ -16,20 +16,4 @@ test('task ordering records, revoked messages and statistics of format 4 are rea
 
 test('steps, cursors, scoped caches and crontabs with a time zone of format 5 are read without loss', async () => {
   expect(await runCheck('data/steps.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
-});
-
-test('waiting steps, items ahead of a cursor and priorities in wait lists of format 6 are read without loss', async () => {
-  expect(await runCheck('data/calls.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
-});
-
-test('suspended jobs, their values and the errors of steps of format 7 are read without loss', async () => {
-  expect(await runCheck('data/waits.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
-});
-
-test('start versions, attempts of steps, timeouts and races of format 8 are read without loss', async () => {
-  expect(await runCheck('data/lifetimes.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
-});
-
-test('carriers, waiting copies, replacements and layouts of formats 9 to 12 are read without loss', async () => {
-  expect(await runCheck('data/copies.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });

@@ -35,6 +35,7 @@ export const RELEASES = [
   '41e1299',
   '01a772f',
   '654ddc0',
+  '36df844',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
