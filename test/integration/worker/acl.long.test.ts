@@ -14,6 +14,7 @@ import { autoClose } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startWorker } from '../../support/processes.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
+import { openShop, resultOf } from '../../support/shop.ts';
 import { until } from '../../support/until.ts';
 
 let server: TestServer;
@@ -94,6 +95,24 @@ test('the documented ACL rule for jobs is enough to create a job over HTTP and r
   await app.close();
   expect(await worker.stop()).toBe(0);
   expect(`${worker.output()}${lines.join('\n')}`).not.toMatch(/NOPERM|permission/);
+});
+
+test('a plain task uses its checkpoint without access to the keys of jobs', async () => {
+  const prefix = { global_keyprefix: 'shop:' };
+  const rule = `${aclRule(new BrokerKeys({ globalKeyprefix: 'shop:' }))} ~checkpoint:* ~celeriac:*`.split(' ');
+  await admin.command('ACL', 'SETUSER', 'plain', 'reset', 'on', '>secret', ...rule);
+  const { app, start } = openShop(`redis://plain:secret@127.0.0.1:${server.port}/3`, {
+    broker_transport_options: prefix,
+    result_backend_transport_options: prefix,
+  });
+  const copy = app.task('copy', { bind: true }, async ({ checkpoint }) => {
+    await checkpoint.save({ next: 1 });
+    const saved = await checkpoint.load();
+    await checkpoint.clear();
+    return saved;
+  });
+  await start();
+  expect(await resultOf(copy.delay())).toEqual({ next: 1 });
 });
 
 interface Answer {

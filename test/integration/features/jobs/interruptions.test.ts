@@ -1,7 +1,7 @@
 /** Each documented kind of resumable job keeps its position through any two of a pause, a retry, a failure and a kill. */
 import { test } from '@jest/globals';
 import { useRedis } from '../../../support/fixture.ts';
-import { expectPositionsKept, PLANS } from '../../../support/interruptions.ts';
+import { expectPositionsKept, PLANS, PLANS_WITH_OPTION } from '../../../support/interruptions.ts';
 import { releasedCheckout, whyNotReleased } from '../../../support/released.ts';
 
 const server = useRedis();
@@ -13,7 +13,7 @@ test.each(['never', 'at the start', 'at each row'])(
   (time) =>
     expectPositionsKept(
       server.freshDb(),
-      PLANS.filter(({ reports }) => reports === time),
+      [...PLANS, ...PLANS_WITH_OPTION].filter(({ reports }) => reports === time),
     ),
   240_000,
 );

@@ -23,6 +23,8 @@ const report =
   (current: number, total = 100, extra = {}) =>
   (task: TaskContext) =>
     task.progress(current, total, '', extra);
+/** What `ResumableTask.saveProgressCheckpoint` calls. */
+const saveProgress = (task: TaskContext) => task.job.saveProgressNow(50, 100, {});
 const halfList = (task: TaskContext) => task.processWithCheckpoints(ROWS, (row) => row === 2 && fail());
 
 /** Returns the rows that the list has processed in this run. */
@@ -103,9 +105,88 @@ describe('progress in a later run', () => {
     ],
     ['a save, and a retry with other arguments', 60, [report(50), save({ next: 60 }), nextTable]],
   ])('followed by %s leaves the position %s', async (_name, next, actions) => {
-    expect((await play([[(task: TaskContext) => pause(task, { next: 40 })], [load, ...actions], [load]])).next).toBe(
-      next,
+    const runs = [[(task: TaskContext) => pause(task, { next: 40 })], [load, ...actions], [load]];
+    expect((await play(runs, { checkpointOnProgress: true })).next).toBe(next);
+    expect(shop.warnings()).toEqual([]);
+  });
+});
+
+describe('with checkpointOnProgress: false', () => {
+  const own = { checkpointOnProgress: false };
+  const position = { next: 50 };
+
+  test.each<[string, Action[][], unknown, object?]>([
+    ['an error before the first save', [[report(30), (task) => retry(task, { exc: new Error('x') })]], null],
+    ['polls after the last row', [[save(position), retry], ...[1, 2].map(() => [report(50, 50), retry])], position],
+    [
+      'a report that shares a field',
+      [
+        [save({ current: 40 }), fail],
+        [report(50), fail],
+      ],
+      { current: 40 },
+    ],
+    [
+      'a retry with other arguments',
+      [
+        [save(position), fail],
+        [report(60), (task) => retry(task, { args: ['b'] })],
+      ],
+      position,
+    ],
+    [
+      'a pause at a report',
+      [
+        [save(position), retry],
+        [askPause, report(60)],
+      ],
+      position,
+      { pauseOnProgress: true },
+    ],
+  ])("load() returns only the handler's data after %s", async (_name, runs, loaded, options = {}) => {
+    expect(await play([...runs, [load]], { ...own, ...options })).toEqual(loaded);
+    expect(shop.warnings()).toEqual([]);
+  });
+
+  test('saveProgressCheckpoint still saves', async () => {
+    expect(await play([[saveProgress, report(80), fail], [load]], own)).toMatchObject({ current: 50 });
+  });
+
+  test('a success deletes the checkpoint, as it does without the option', async () => {
+    const key = await play([[report(50), save(position), (task) => task.checkpoint.key]], own);
+    await until('the checkpoint is gone', async () => (await shop.app.broker.command('EXISTS', key as string)) === 0);
+  });
+
+  test.each(['false', 0])('the value %j is refused at registration', (value) => {
+    expect(() => shop.app.task('job', { checkpointOnProgress: value as never }, () => null)).toThrow(
+      /checkpointOnProgress.*true or false/u,
     );
+  });
+});
+
+describe('if the handler and its progress both save', () => {
+  const position = { next: 50 };
+  const pausePoint = (task: TaskContext) => task.pausePoint(position);
+
+  test.each<[string, Action[][]]>([
+    ['an undisturbed run', [[report(10), save(position), save(position)]]],
+    ['an undisturbed run with a pause point', [[pausePoint, report(10), pausePoint, report(20)]]],
+    ['different runs', [[save(position), retry], [report(60), retry], [report(70)]]],
+  ])('in %s, one warning names checkpointOnProgress', async (_name, runs) => {
+    await play(runs);
+    expect(shop.warnings()).toEqual([expect.stringContaining('Set the option checkpointOnProgress to false')]);
+  });
+
+  test.each<[string, Action[][], object?]>([
+    ['the option is true', [[report(10), save(position)]], { checkpointOnProgress: true }],
+    ['the option is false', [[report(10), save(position)]], { checkpointOnProgress: false }],
+    ['the pause point has no data', [[report(10), (task) => task.pausePoint()]]],
+    ['the other save is that of a list', [[report(10), list]]],
+    ['the other save is that of a hook', [[report(10), retry], [report(20)]], { onRetry: save({ error: 'x' }) }],
+    ['saveProgressCheckpoint follows a report', [[report(10), saveProgress]]],
+    ['saveProgressCheckpoint precedes a save', [[saveProgress, save(position)]]],
+  ])('there is no warning if %s', async (_name, runs, options = {}) => {
+    await play(runs, options);
     expect(shop.warnings()).toEqual([]);
   });
 });
@@ -233,7 +314,7 @@ describe('a worker changes no outcome, but warns', () => {
       says: 'idOf returns objects',
     },
   ])('of $of', async ({ runs, options, result, says }) => {
-    expect(await play(runs, options)).toEqual(result);
+    expect(await play(runs, { checkpointOnProgress: true, ...options })).toEqual(result);
     expect(shop.warnings()).toEqual([expect.stringContaining(says)]);
   });
 

@@ -132,6 +132,7 @@ test.each<[object, string]>([
   [{ bind: true }, 'cannot have the option bind'],
   [{ job: true }, 'cannot have the option job'],
   [{ circuitBreaker: true }, 'cannot have the option circuitBreaker'],
+  [{ checkpointOnProgress: true }, 'cannot have the option checkpointOnProgress'],
   [{ resourceLimits: { memory: 64 } }, 'cannot have the option resourceLimits'],
 ])('app.batch refuses %j', (wrong, message) => {
   const options: BatchOptions = { size: 2, wait: 1, ...wrong };
