@@ -76,6 +76,24 @@ test('a job waits at its next checkpoint until Redis is back, and repeats nothin
   ]);
 });
 
+test('task.throttle inside run() waits while Redis refuses writes', async () => {
+  const { url, proxy, result, openGate } = await startJob(async (task, gate) => {
+    const ask = (task.app as Celeriac).task('ask', { bind: true }, (inner) => inner.throttle('api', '100/s'));
+    await gate();
+    return ask.run().then(() => 'done');
+  });
+  const admin = testPort(url);
+  const needReplicas = (count: number) => admin.command('CONFIG', 'SET', 'min-replicas-to-write', count);
+  onCleanup(() => needReplicas(0));
+  await needReplicas(1);
+  let attempts = 0;
+  proxy.fail((command) => ((attempts += Number(command.includes('celeriac:turns:api'))), false));
+  openGate();
+  await until('the throttle has been refused several times', () => attempts >= 5);
+  await needReplicas(0);
+  expect(await result.get({ timeout: 60 })).toBe('done');
+});
+
 test('an abort ends the wait for Redis', async () => {
   const thrown = deferred<unknown>();
   const { proxy, openGate } = await startJob(
