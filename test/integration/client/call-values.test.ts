@@ -53,6 +53,20 @@ describe('stamps', () => {
     await shop.start();
     expect(await resultOf(task.applyAsync({ stamps: { order: '7', status: 'new' } }))).toEqual({ order: '7' });
   });
+
+  test('the sender warns once of each unlisted name that Celery uses', async () => {
+    const task = shop.app.task('stamped', { bind: true }, ({ request }) => request.stamps);
+    const stamps = { order: '7', origin: 'web', status: 'new', queue: undefined };
+    await task.applyAsync({ stamps, stampedHeaders: ['order'] });
+    expect(shop.warnings()).toEqual([]);
+    await shop.start();
+    await task.applyAsync({ stamps });
+    expect(await resultOf(task.applyAsync({ stamps }))).toEqual({ order: '7', origin: 'web' });
+    expect(shop.warnings()).toEqual([
+      expect.stringContaining('Task stamped: the stamp "origin" breaks a retry on a Python worker'),
+      expect.stringContaining('Task stamped: the stamp "status" is not sent'),
+    ]);
+  });
 });
 
 test.each([7, 7n, ORDER])('listJobs finds the job of the user %s', async (user) => {
