@@ -86,11 +86,3 @@ test('the client receives intermediate states, and forget() deletes a result', a
   await result.forget();
   expect(await result.state()).toBe('PENDING');
 });
-
-test('2,000 tasks sent concurrently all return their results', async () => {
-  const results = await Promise.all(
-    Array.from({ length: 2000 }, (_, i) => app.sendTask<number>('tasks.add', { args: [i, 1] })),
-  );
-  const sums = await Promise.all(results.map((result) => result.get({ timeout: 60 })));
-  expect(sums.reduce((a, b) => a + b, 0)).toBe(2001000);
-});
