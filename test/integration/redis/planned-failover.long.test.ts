@@ -29,24 +29,33 @@ async function replicasInSync(master: TestServer): Promise<number> {
   return info.split(`,offset=${/master_repl_offset:(\d+)/.exec(info)?.[1]},`).length - 1;
 }
 
+async function untilDiscovered(sentinel: TestServer, replicas: number): Promise<void> {
+  await untilReply(sentinel, 'SENTINEL MASTER main', /num-other-sentinels\s+\$1\s+2/);
+  const linked = new RegExp(`(?:master-link-status\\s+\\$2\\s+ok[^]*){${replicas}}`);
+  await untilReply(sentinel, 'SENTINEL REPLICAS main', linked);
+}
+
+/** Starts the servers. The Sentinels also know of a third replica, which has been retired. */
 async function startServers() {
   const noDelay = ['--repl-diskless-sync-delay', '0'];
-  const master = await startServer(noDelay);
+  const masterConfig = join(tempFolder(), 'redis.conf');
+  writeFileSync(masterConfig, '');
+  const master = await startServer(noDelay, { first: [masterConfig] });
   const following = [...noDelay, '--replicaof', HOST, String(master.port)];
   // Sentinel promotes the replica with the lower number.
   const replica = await startServer([...following, '--replica-priority', '1']);
-  for (const each of [replica, await startServer(following)])
+  const retired = await startServer(following);
+  for (const each of [replica, retired, await startServer(following)])
     await untilReply(each, 'INFO replication', /master_link_status:up/);
   const settings = [
     `sentinel monitor main ${HOST} ${master.port} 2`,
     `sentinel down-after-milliseconds main ${DOWN_AFTER_MS}`,
   ];
   const sentinels = await Promise.all([startSentinel(settings), startSentinel(settings), startSentinel(settings)]);
-  for (const sentinel of sentinels) {
-    await untilReply(sentinel, 'SENTINEL MASTER main', /num-other-sentinels\s+\$1\s+2/);
-    await untilReply(sentinel, 'SENTINEL REPLICAS main', /(?:master-link-status\s+\$2\s+ok[^]*){2}/);
-  }
-  return { master, replica, sentinels };
+  for (const sentinel of sentinels) await untilDiscovered(sentinel, 3);
+  await retired.stop();
+  await untilReply(master, 'INFO replication', /connected_slaves:2/);
+  return { master, masterConfig, replica, sentinels };
 }
 
 /** Sends one call of each kind. Its result lists the `names` of its parts, and its part `b` waits for the file `gate`. */
@@ -69,7 +78,14 @@ function sendEachKind(app: Celeriac, prefix: string, gate = '') {
 }
 
 test('each call runs once and gets its result if the old master pauses writes until it is a replica', async () => {
-  const { master, replica, sentinels } = await startServers();
+  const { master, masterConfig, replica, sentinels } = await startServers();
+  for (const sentinel of sentinels) {
+    expect(await fieldOf(sentinel, 'num-slaves')).toBe(3);
+    await cli(sentinel, 'SENTINEL RESET main');
+    await untilDiscovered(sentinel, 2);
+    expect(await fieldOf(sentinel, 'num-slaves')).toBe(2);
+  }
+
   const folder = tempFolder();
   const file = (name: string): string => join(folder, name);
   const touch = (name: string): void => writeFileSync(file(name), '');
@@ -141,6 +157,7 @@ test('each call runs once and gets its result if the old master pauses writes un
     touch('promoted');
     const demote = async (): Promise<void> => {
       await cli(master, `REPLICAOF ${HOST} ${replica.port}`);
+      await cli(master, 'CONFIG REWRITE');
       await unpause();
     };
     const [sent] = await Promise.all([sendEachKind(client, 'sent in the pause'), demote()]);
@@ -158,4 +175,8 @@ test('each call runs once and gets its result if the old master pauses writes un
   expect(await cli(replica, 'EXISTS celery unacked')).toBe(':0\r\n');
   expect(await cli(replica, 'KEYS celeriac:inbox:*')).toBe('*0\r\n');
   expect(await cli(replica, 'INFO replication')).toContain('role:master');
+
+  await master.kill();
+  const restarted = await startServer([], { port: master.port, first: [masterConfig] });
+  expect(await cli(restarted, 'INFO replication')).toContain('role:slave');
 });
