@@ -11,9 +11,12 @@ import { promisify } from 'node:util';
 import ts from 'typescript';
 import { parseAllDocuments } from 'yaml';
 import { createProgram } from '../../../src/cli/program.ts';
+import { Celeriac, JobManager } from '../../../src/index.ts';
+import { testPort } from '../../support/channel.ts';
 import { isTest, isTracing, writeExamples, type Example } from '../../support/examples.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { findPython, startWorker } from '../../support/processes.ts';
+import { until } from '../../support/until.ts';
 import { usageWarnings } from '../../support/usage-warnings.ts';
 
 const run = promisify(execFile);
@@ -85,6 +88,22 @@ test('the examples in the docs run and print what their comments say', async () 
     options,
   );
 }, 300_000);
+
+test('the example with a position of its own saves it before any pause, and causes no warning', async () => {
+  const broker = server.freshDb();
+  const env = { CELERY_BROKER_URL: broker, CELERY_RESULT_BACKEND: broker };
+  const worker = autoClose(await startWorker({ broker }, { app: join(folder, 'checkpoints', 'count.ts'), env }));
+  const jobs = new JobManager(autoClose(new Celeriac('manager', { brokerUrl: broker, resultBackend: broker })));
+  const id = await jobs.createJob('tasks.count', { args: [1e9] });
+  await until('the job has counted to 200', async () => Number((await jobs.getJob(id)).progress?.current) > 200);
+  const { data } = JSON.parse(String(await testPort(broker).command('GET', `checkpoint:${id}`))) as {
+    data: { next: number };
+  };
+  await jobs.cancelJob(id);
+
+  expect(data.next).toBeGreaterThanOrEqual(200);
+  expect(usageWarnings(worker.output())).toEqual([]);
+});
 
 test('an example that starts a test worker exits when its assertion fails', async () => {
   const examples = modules.filter(({ code }) => code.includes('await startTestWorker('));
