@@ -30,7 +30,7 @@ export const isTracing = (example: Example): boolean => isFrom('@opentelemetry/s
 const MANUAL = ['start', 'write', 'run', 'reference', 'reference/api'];
 
 /** These pages have tests of their own: they show parts of files, or need other packages. */
-const PARTS = ['getting-started.md', 'django.md', 'nestjs.md', 'web-apps.md'];
+const PARTS = ['getting-started.md', 'pausable-job.md', 'django.md', 'nestjs.md', 'web-apps.md'];
 
 const ENDINGS: Readonly<Record<string, string>> = { ts: 'ts', js: 'mjs', yaml: 'yaml', json: 'json', python: 'py' };
 

@@ -1,0 +1,108 @@
+/** Follows docs/start/pausable-job.md with its own files and commands, real Python and a real Flower. */
+import { expect, test } from '@jest/globals';
+import { execFile } from 'node:child_process';
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { delimiter, dirname, join } from 'node:path';
+import { parseEnv, promisify } from 'node:util';
+import { Celeriac } from '../../../src/index.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { findPython, launch, type RunningWorker } from '../../support/processes.ts';
+import { freePort } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
+import { usageWarnings } from '../../support/usage-warnings.ts';
+
+const root = join(import.meta.dirname, '..', '..', '..');
+const page = readFileSync(join(root, 'docs', 'start', 'pausable-job.md'), 'utf8');
+const blocks = [...page.matchAll(/^```\w+\n([^]*?)^```/gmu)].map(([, code = '']) => code);
+const server = useRedis();
+
+/** Creates a project as installing celeriac from a folder does. */
+function newProject(): string {
+  const project = tempFolder();
+  const modules = join(project, 'node_modules');
+  mkdirSync(join(modules, '.bin'), { recursive: true });
+  symlinkSync(root, join(modules, 'celeriac'), 'dir');
+  symlinkSync(join(root, 'dist', 'cli', 'main.js'), join(modules, '.bin', 'celeriac'));
+  for (const name of ['tsx', 'typescript', '@types'])
+    symlinkSync(join(root, 'node_modules', name), join(modules, name));
+  writeFileSync(join(project, 'package.json'), '{}');
+  return project;
+}
+
+/** Returns the environment of a user who has activated Python's virtual environment. */
+function environment(): NodeJS.ProcessEnv {
+  const bin = dirname(findPython() as string);
+  const inherited = /^(npm_|INIT_CWD|CELERIAC_|CELERY_|REDIS_|NODE_OPTIONS|NODE_ENV|JEST_)/u;
+  return {
+    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !inherited.test(name))),
+    PATH: [bin, process.env['PATH']].join(delimiter),
+    VIRTUAL_ENV: dirname(bin),
+    // If the command is missing, npx must not fetch a package of that name.
+    npm_config_yes: 'false',
+    npm_config_update_notifier: 'false',
+  };
+}
+
+test('a job that is moved as the page says pauses and resumes from Python, and ends under both ids in Flower', async () => {
+  const [broker, backend, project, port] = [server.freshDb(), server.freshDb(), newProject(), await freePort()];
+  const [shop = '', adopt = '', handler = '', servers = '', demo = '', variables = ''] = blocks.map((code) =>
+    code.replaceAll(/redis:\/\/\w+:6379\/(\d)/gu, (_url, database) => (database === '0' ? broker : backend)),
+  );
+  const [workerLine = '', flowerLine = ''] = servers.split('\n');
+  const app = autoClose(new Celeriac('observer', { brokerUrl: broker, resultBackend: backend }));
+
+  const fileOf = (code: string): string => join(project, /^(?:#|\/\/) (\S+)/u.exec(code)?.[1] ?? '');
+  const shell = (lines: string): Promise<unknown> =>
+    promisify(execFile)('bash', ['-ec', lines], { cwd: project, env: environment() });
+  const start = async (line: string, env: NodeJS.ProcessEnv, ready: RegExp | null): Promise<RunningWorker> =>
+    autoClose(
+      await launch('bash', ['-ec', `cd "$0"; exec ${line}`, project], { ...environment(), ...env }, ready, 'pipe'),
+    );
+  const startWorker = async (env: NodeJS.ProcessEnv): Promise<RunningWorker> => {
+    const worker = await start(workerLine, env, / ready\./u);
+    // Flower would do this within 5 seconds.
+    await until('task events are on', async () =>
+      JSON.stringify(await app.control.enableEvents({ reply: true, limit: 1 })).includes('already enabled'),
+    );
+    return worker;
+  };
+  const askFlower = async <Value>(path: string): Promise<Record<string, Value>> =>
+    (await fetch(`http://127.0.0.1:${port}/api/${path}`)).json() as Promise<Record<string, Value>>;
+  const rowsOfFlower = async (): Promise<{ uuid: string; state: string }[]> =>
+    Object.values(await askFlower<{ uuid: string; state: string }>('tasks'));
+
+  for (const code of [shop, demo]) writeFileSync(fileOf(code), code);
+  const flowerEnv = { FLOWER_ADDRESS: '127.0.0.1', FLOWER_PORT: String(port), FLOWER_UNAUTHENTICATED_API: 'true' };
+  await start(flowerLine, flowerEnv, null);
+  await shell(adopt);
+  expect(existsSync(fileOf(handler))).toBe(true);
+  writeFileSync(fileOf(handler), handler);
+  const [first] = await Promise.all([startWorker({}), shell('node node_modules/typescript/bin/tsc')]);
+  const knowsWorker = async (): Promise<boolean> => Object.keys(await askFlower('workers?status=1')).length > 0;
+  await until('Flower knows the worker', () => knowsWorker().catch(() => false), 120_000);
+
+  const manager = await start('python demo.py', {}, /Press Enter/u);
+  await until('Flower shows the job', async () => (await rowsOfFlower())[0]?.state === 'STARTED');
+  const id = (await rowsOfFlower())[0]?.uuid ?? '';
+  await until('the job is paused', async () => (await app.asyncResult(id).state()) === 'PAUSED');
+  expect(await first.stop()).toBe(0);
+
+  // As in a container, the URLs in settings.json and REDIS_URL do not lead to the job.
+  const [settings, elsewhere] = [join(project, 'settings.json'), server.freshDb()];
+  writeFileSync(settings, readFileSync(settings, 'utf8').replaceAll(/redis:\/\/[^"]+/gu, elsewhere));
+  const second = await startWorker({ ...parseEnv(variables), REDIS_URL: elsewhere });
+  expect(await rowsOfFlower()).toMatchObject([{ uuid: id, state: 'STARTED' }]);
+
+  manager.child.stdin?.end('\n');
+  expect(await manager.ended).toBe(0);
+  expect(manager.output()).toBe(`Press Enter to resume${/# (\d+)\n$/u.exec(demo)?.[1]}\n`);
+  await until('Flower shows only successes', async () =>
+    (await rowsOfFlower()).every(({ state }) => state === 'SUCCESS'),
+  );
+  expect(await rowsOfFlower()).toHaveLength(2);
+
+  expect(await second.stop()).toBe(0);
+  const log = first.output() + second.output();
+  expect(log.match(/(?<=imported row )\d+/gu)?.map(Number)).toEqual([...Array(50).keys()]);
+  expect(usageWarnings(log)).toEqual([]);
+}, 300_000);
