@@ -3,7 +3,7 @@ import { camelCase } from '../../config/table.ts';
 import { valueHint, cleanEnvValue } from '../../config/env-values.ts';
 import { ConfigError } from '../../errors.ts';
 import { isZoneName } from '../../protocol/values/durations-and-zones.ts';
-import { shareType } from '../../protocol/values/typed-values.ts';
+import { shareType } from '../../util/values/share-type.ts';
 import { warnProcessOnce } from '../../util/process-warning.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { expandField, FIELD_NAMES, LAST_DAY, type FieldName } from './crontab-fields.ts';

@@ -1,6 +1,6 @@
 /** Schedules that run at a fixed interval. Counterpart: schedule of celery/schedules.py, 5.7.0. */
 import { ConfigError } from '../../errors.ts';
-import { shareType } from '../../protocol/values/typed-values.ts';
+import { shareType } from '../../util/values/share-type.ts';
 import type { Due, Schedule, ScheduleContext } from './schedule.ts';
 import { DAY, HOUR, instantOf, instantsOf, MINUTE, wallTimeAt } from '../../protocol/values/wall-clock.ts';
 

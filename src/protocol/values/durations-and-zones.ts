@@ -4,7 +4,7 @@
  */
 import { DecodeError } from '../../errors.ts';
 import { zoneOffsetMinutes } from './iso8601.ts';
-import { shareType } from './typed-values.ts';
+import { shareType } from '../../util/values/share-type.ts';
 
 const SECONDS_PER_DAY = 86_400;
 const MAX_DAYS = 999_999_999;
