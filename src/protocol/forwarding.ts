@@ -20,6 +20,7 @@ import {
 } from './serializers/verbatim.ts';
 import type { TaskBody, TaskEmbed } from './task-message.ts';
 import { UnsupportedValueError } from './values/unsupported-value.ts';
+import { globalSingleton } from '../util/values/global-singleton.ts';
 
 export const ACCUMULATE = 'celery.accumulate';
 
@@ -37,7 +38,7 @@ export function isForwarder(task: unknown): boolean {
 }
 
 /** The verbatim forms of decoded values, by their plain forms. A value has an entry only if the two differ. */
-const verbatimForms = new WeakMap<object, unknown>();
+const verbatimForms = globalSingleton('verbatimForms', () => new WeakMap<object, unknown>());
 
 /**
  * Returns the verbatim form of a later task's signature, of a list of them, or of an argument of a forwarder. Changes

@@ -4,6 +4,7 @@
  * never equals its string. Such ids are therefore written back as UUIDs.
  */
 import { Uuid } from './values/typed-values.ts';
+import { globalSingleton } from '../util/values/global-singleton.ts';
 
 /**
  * Maximum number of UUID ids to remember, somewhat more than the tasks that one process has running or waiting. The
@@ -12,7 +13,7 @@ import { Uuid } from './values/typed-values.ts';
  */
 const MAX_TRACKED_IDS = 100_000;
 
-const uuidIds = new Set<string>();
+const uuidIds = globalSingleton('uuidIds', () => new Set<string>());
 
 /** Converts a UUID id to a string. Any other value is returned unchanged for the caller to validate. */
 export function idString(value: unknown): unknown {

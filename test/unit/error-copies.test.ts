@@ -8,6 +8,7 @@ import * as errors from '../../src/errors.ts';
 import * as exceptions from '../../src/protocol/exceptions.ts';
 import { encodeTyped } from '../../src/protocol/serializers/json-types.ts';
 import * as values from '../../src/protocol/values/typed-values.ts';
+import * as links from '../../src/redis/connection/open-links.ts';
 import * as predicates from '../../src/tasks/outcome/predicates.ts';
 
 type Classes = Record<string, abstract new (...args: never[]) => Error>;
@@ -92,4 +93,11 @@ test('a typed value from another copy of the package keeps its type and precisio
   expect(encodeTyped(new theirs.Decimal('1.10'))).toEqual({ type: 'decimal', value: '1.10' });
   class Own extends values.Decimal {}
   expect([new values.Decimal(1) instanceof Own, new Own(1) instanceof theirs.Decimal]).toEqual([false, true]);
+});
+
+test('two copies of the package track their Redis connections together', async () => {
+  const path = '../../src/redis/connection/open-links.ts?copy';
+  const theirs = (await import(path)) as typeof links;
+  expect(theirs.reconnectNow).not.toBe(links.reconnectNow);
+  expect(theirs.openLinks).toBe(links.openLinks);
 });

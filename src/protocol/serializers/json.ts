@@ -13,6 +13,7 @@ import { JsonOutput } from './json-output.ts';
 import { parsePythonJson } from './json-parser.ts';
 import { encodeTyped } from './json-types.ts';
 import { floatRepr, isTooLongInt, formatNumber, MAX_INT_DIGITS, WholeFloat } from '../values/python-number.ts';
+import { shareType } from '../../util/values/share-type.ts';
 
 /** A function that parses JSON: `loads`, or one that returns another form of the values. */
 export type LoadJson = (text: string) => unknown;
@@ -113,8 +114,9 @@ function encodeArray(items: readonly unknown[], ancestors: object[]): void {
 function encodeObject(value: object, ancestors: object[]): void {
   // The checks for other classes call into V8, so plain objects skip them.
   const isPlain = Object.getPrototypeOf(value) === Object.prototype;
-  const typed = isPlain || value instanceof EncodedJson ? null : encodeTyped(value);
-  if (value instanceof EncodedJson) output.raw(value.text);
+  const isEncoded = !isPlain && value instanceof EncodedJson;
+  const typed = isPlain || isEncoded ? null : encodeTyped(value);
+  if (isEncoded) output.raw(value.text);
   else if (!isPlain && value instanceof WholeFloat) output.raw(floatRepr(value.value));
   else if (typed !== null) encodeRecord({ __type__: typed.type, __value__: typed.value ?? null }, ancestors);
   else if ('toJSON' in value && typeof value.toJSON === 'function')
@@ -179,6 +181,8 @@ export class EncodedJson {
     return this.value;
   }
 }
+
+shareType(EncodedJson, 'EncodedJson');
 
 /** Returns the decoded value of an EncodedJson, or any other value unchanged. */
 export function plainValue(value: unknown): unknown {

@@ -19,9 +19,12 @@ import { UnsupportedValueError } from '../values/unsupported-value.ts';
 import { isTypedObject, parseJsonWith, parseUntypedJson, type JsonHooks } from './json-parser.ts';
 import { decodeTyped, encodeTyped, kindOfMarker } from './json-types.ts';
 import { dumps, EncodedJson, loads, plainValue } from './json.ts';
+import { shareType } from '../../util/values/share-type.ts';
 
 /** An object whose keys are not in JavaScript's order. The class tells it from a user's Map. */
 class OrderedKeys extends Map<string, unknown> {}
+
+shareType(OrderedKeys, 'OrderedKeys');
 
 /** Matches a whole float, a numeric key, a typed value, and escapes that may spell the last two. */
 const MAY_DIFFER = /\.0+(?!\d)|\d[eE]\+?\d+\s*(?:[,\]}]|$)|"\d+"\s*:|__type__|\\u00[3-7]/u;

@@ -29,7 +29,7 @@ export class Tuple {
  * The key of an optional method that returns the value to show in an object's repr. Objects define it if their Python
  * repr differs from their JSON form, for example by containing tuples.
  */
-export const PYTHON_VIEW: unique symbol = Symbol('celeriac.pythonView');
+export const PYTHON_VIEW: unique symbol = Symbol.for('celeriac.pythonView');
 
 /**
  * Values nested deeper than this are printed as `...`, which keeps the output readable and prevents stack overflows.

@@ -3,12 +3,13 @@
  * connection that Redis rejects, credentials that cannot be renewed, and sends that wait for replicas. The worker logs
  * these errors.
  */
+import { globalSingleton } from '../../util/values/global-singleton.ts';
 
 /** The same message is reported at most once in this interval, regardless of how many connections have the error. */
 const QUIET_MS = 60_000;
 
-const listeners = new Set<(text: string) => void>();
-const reportedAt = new Map<string, number>();
+const listeners = globalSingleton('backgroundErrorListeners', () => new Set<(text: string) => void>());
+const reportedAt = globalSingleton('backgroundErrorTimes', () => new Map<string, number>());
 
 /** Registers a listener for background errors. Returns a function that removes the listener. */
 export function onBackgroundError(listener: (text: string) => void): () => void {

@@ -7,6 +7,7 @@ import { isSameServer } from '../address/same-server.ts';
 import { type RedisServer } from '../address/url.ts';
 import { reportBackgroundError } from '../base/background-errors.ts';
 import { explain, isReplyError } from '../base/errors.ts';
+import { globalSingleton } from '../../util/values/global-singleton.ts';
 
 export interface OpenLink {
   readonly displayUrl: string;
@@ -24,7 +25,7 @@ export interface OpenLink {
   skipBackoff(): void;
 }
 
-export const openLinks = new Set<OpenLink>();
+export const openLinks = globalSingleton('openLinks', () => new Set<OpenLink>());
 
 /** Makes every lost connection try again now. For callers that cannot wait for a backoff delay to end. */
 export function reconnectNow(): void {

@@ -173,7 +173,7 @@ export class CeleriacSide implements Side {
 
 function probeSettings(config: Config): Settings {
   const values = config as unknown as Readonly<Record<string, unknown>>;
-  // `isGiven` knows nothing of a config from another installed copy of celeriac, so also compare with the default.
+  // `isGiven` knows nothing of a config from an older installed copy of celeriac, so also compare with the default.
   const given = SETTING_NAMES.filter(
     (name) => isGiven(config, name) || !isDeepStrictEqual(values[camelCase(name)], SETTINGS[name].default),
   );
