@@ -28,6 +28,8 @@ export interface Adoption {
   readonly variables: Options;
   /** The package to install for the result database. */
   readonly driver: string | undefined;
+  /** True if the worker has a result backend, which `task.checkpoint` needs. */
+  readonly hasBackend: boolean;
   /** The app's tasks, with only the options that celeriac accepts. */
   readonly tasks: readonly PythonTask[];
   readonly needs: PythonApp['needs'];
@@ -69,7 +71,7 @@ export function adopt(app: PythonApp): Adoption {
     else variables[environmentVariable(name as SettingName)] = maskSecrets(value, name);
   }
   if (Object.keys(variables).length > 0) settings['celeriac_required_variables'] = Object.keys(variables);
-  const { driver, findings: serverFindings } = examineServers(converted);
+  const { driver, hasBackend, findings: serverFindings } = examineServers(converted);
   // If Python has already said why celeriac cannot use the backend, the error of its settings adds nothing.
   const isExplained = findings.some(({ kind }) => kind === 'table' || kind === 'tenant' || kind === 'store');
   findings.push(...serverFindings.filter(({ kind }) => kind !== 'results' || !isExplained));
@@ -89,7 +91,17 @@ export function adopt(app: PythonApp): Adoption {
     return entries.length === 0 ? [] : [[name, Object.fromEntries(entries)]];
   });
   if (shared.length > 0) settings['celeriac_python_tasks'] = Object.fromEntries(shared);
-  return { name: app.name, celery: app.celery, settings, variables, driver, tasks, needs: app.needs, findings };
+  return {
+    name: app.name,
+    celery: app.celery,
+    settings,
+    variables,
+    driver,
+    hasBackend,
+    tasks,
+    needs: app.needs,
+    findings,
+  };
 }
 
 /** Returns the settings that celeriac can use, sorted by name and with their passwords. Adds the others to `findings`. */

@@ -69,8 +69,8 @@ let worker: RunningWorker;
 const adopt = (flags: string[], env = {}): Promise<Ended> =>
   project.celeriac(['adopt', 'shop', '--python', findPython() as string, ...flags], env);
 
-function fillIn(name: string, body: string): void {
-  const file = join('moved', `${name}.ts`);
+function fillIn(name: string, body: string, folder = '.'): void {
+  const file = join(folder, 'moved', `${name}.ts`);
   const skeleton = project.read(file);
   project.write(file, skeleton.replace('isWritten = false', 'isWritten = true').replace(/throw new Error.*/u, body));
 }
@@ -156,6 +156,32 @@ test("a skeleton says once to convert Python's values for libraries", () => {
 test('a skeleton points to task.checkpoint.load() if the checkpoint would be among its keywords', () => {
   const advised = TASKS.filter((name) => /^\/\/.*task\.checkpoint\.load\(\)/mu.test(project.read(`moved/${name}.ts`)));
   expect(advised).toEqual(['loose', 'starred']);
+});
+
+test('a skeleton that can get a checkpoint names checkpointOnProgress in one comment, and does not set it', () => {
+  const mentions = TASKS.flatMap((name) =>
+    (project.read(`moved/${name}.ts`).match(/.*checkpointOnProgress.*/gu) ?? []).map((line) => [name, line]),
+  );
+  const comment = expect.stringMatching(/^ *\/\/.* the start of new work/u);
+  expect(mentions).toEqual(['rows', 'loose', 'starred', 'declared', 'retried'].map((name) => [name, comment]));
+});
+
+test('the skeleton of an app without a result backend runs, and no comment advises task.checkpoint.load()', async () => {
+  const broker = url.replace(/0$/u, '2');
+  const flags = ['--out', 'plain', '--task', 'shop.retried', '--task', 'shop.loose'];
+  expect(await adopt(flags, { REDIS_URL: broker, SHOP_RESULTS: '' })).toMatchObject({ code: 0 });
+  for (const name of ['retried', 'loose']) {
+    expect(project.read(`plain/moved/${name}.ts`)).not.toContain('load()');
+    expect(project.read(`plain/moved/${name}.ts`)).toContain('task.checkpoint needs a result backend');
+  }
+  fillIn('retried', 'return resumeFromCheckpoint;', 'plain');
+  const plain = await startWorker(
+    { broker: '' },
+    { app: project.path('plain/tasks.ts'), env: { ...project.env, CELERY_BROKER_URL: broker } },
+  );
+  await python({ broker }, "print(json.dumps(app.send_task('shop.retried', ignore_result=True).id))");
+  await until('the task has ended', () => /shop\.retried\S* (?:succeeded|raised)/u.test(plain.output()));
+  expect(plain.output()).toMatch(/shop\.retried\S* succeeded/u);
 });
 
 test('the worker names the URL that REDIS_URL supplies, without its password', () => {

@@ -4,7 +4,9 @@ import { execFileSync } from 'node:child_process';
 import { builtinModules } from 'node:module';
 import { typeIncluding } from '../../../../src/cli/adopt/default-types.ts';
 import { outlineChanges } from '../../../../src/cli/adopt/moved-tasks.ts';
-import { UNTRANSLATED } from '../../../../src/cli/adopt/skeleton.ts';
+import type { PythonTask } from '../../../../src/cli/adopt/python-app.ts';
+import { adopt } from '../../../../src/cli/adopt/settings.ts';
+import { skeletons, UNTRANSLATED } from '../../../../src/cli/adopt/skeleton.ts';
 import { identifier, isGlobal, literal } from '../../../../src/cli/adopt/typescript.ts';
 
 test('adopt knows each global of Node.js that a generated name could hide', () => {
@@ -31,6 +33,29 @@ test('a new untranslated option outdates a moved task, unless the lock file has 
   const now = { [UNTRANSLATED]: 'pydantic' };
   expect(outlineChanges({ [UNTRANSLATED]: 'none' }, now)).toHaveLength(1);
   expect(outlineChanges({}, now)).toEqual([]);
+});
+
+test.each<[Record<string, unknown>, boolean]>([
+  [{ result_backend: 'redis://cache/1' }, true],
+  [{ result_backend: 'redis://:made-up@cache/1' }, true],
+  [{ result_backend: 'db+sqlite:///results.db' }, true],
+  [{ result_backend: 'django-cache', celeriac_django_cache_url: 'redis://cache/1' }, true],
+  [{}, false],
+  [{ result_backend: 'disabled' }, false],
+  [{ result_backend: 'rpc://' }, false],
+  [{ result_backend: 'consul://cache' }, false],
+])('with the settings %j, it is %s that a skeleton loads the checkpoint', (given, loads) => {
+  const task: PythonTask = {
+    name: 'shop.rows',
+    doc: '',
+    isBound: true,
+    parameters: [{ name: 'resume_from', kind: 'positional', type: 'unknown', default: null }],
+    result: 'unknown',
+    options: {},
+  };
+  const settings = { broker_url: 'redis://broker/0', ...given };
+  const adoption = adopt({ name: 'shop', celery: '5.7.0', settings, tasks: [task], needs: {}, findings: [] });
+  expect(skeletons(adoption, 'tasks.js').get(task.name)?.code.includes('checkpoint.load()')).toBe(loads);
 });
 
 test('a literal stays on one line, even if it contains Unicode line separators', () => {
