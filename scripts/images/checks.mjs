@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
-import { copyFileSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { withoutCelerySettings } from '../bootstrap/environment.mjs';
 import { inRoot } from '../bootstrap/paths.mjs';
@@ -105,15 +105,30 @@ export const checks = [
       for (const each of [home, join(place.folder, 'celeriac')]) mkdirSync(each);
       copyFileSync(inRoot('package.json'), join(place.folder, 'celeriac', 'package.json'));
       await run('npm', ['install', '--package-lock-only', '../celeriac', 'tsx'], { cwd: home });
-      await run(process.execPath, [inRoot('dist', 'cli', 'main.js'), 'init'], { cwd: home });
-      await place.engine.build({ tag: PROJECT, context: home });
-      const url = place.redis();
-      await beside(place, PROJECT, { env: { ...urls(url), ...(await worker()) } }, async (container) => {
-        await container.says(/ ready\./);
-        await container.isHealthy();
-        assert.equal(await python(place, url, ADD), '4');
-        assert.equal(await container.stop(), 0, container.output());
-      });
+      await init(home);
+      await buildsAndRuns(place, home);
+    },
+  ],
+  [
+    'a project of `celeriac init` is built with the tarball of celeriac in a subfolder',
+    async (place) => {
+      const home = mkdtempSync(join(place.folder, 'shop-'));
+      const tarball = await packInto(join(home, 'vendor'));
+      await run('npm', ['install', '--package-lock-only', `./vendor/${tarball}`, 'tsx'], { cwd: home });
+      await init(home);
+      await buildsAndRuns(place, home);
+    },
+  ],
+  [
+    'with a tarball outside the project, the steps that `celeriac init` prints make its Dockerfile work',
+    async (place) => {
+      const home = mkdtempSync(join(place.folder, 'shop-'));
+      const tarball = await packInto(join(place.folder, 'packed'));
+      await run('npm', ['install', '--package-lock-only', `../packed/${tarball}`, 'tsx'], { cwd: home });
+      const [, words = ''] = /copy that file into the project.*: npm (.*)/.exec(await init(home)) ?? [];
+      copyFileSync(join(place.folder, 'packed', tarball), join(home, tarball));
+      await run('npm', [...words.split(' '), '--package-lock-only'], { cwd: home });
+      await buildsAndRuns(place, home);
     },
   ],
   [
@@ -140,6 +155,30 @@ export const checks = [
     },
   ],
 ];
+
+/** Runs `celeriac init` in a folder, and returns its output. @param {string} home */
+async function init(home) {
+  return (await run(process.execPath, [inRoot('dist', 'cli', 'main.js'), 'init'], { cwd: home })).stdout;
+}
+
+/** Writes celeriac's tarball into a new folder, and returns its name. @param {string} folder */
+async function packInto(folder) {
+  mkdirSync(folder);
+  await run('npm', ['pack', '--ignore-scripts', '--pack-destination', folder], { cwd: inRoot() });
+  return String(readdirSync(folder)[0]);
+}
+
+/** Builds a project of `celeriac init`, and checks that its worker answers Python. @param {Place} place @param {string} home */
+async function buildsAndRuns(place, home) {
+  await place.engine.build({ tag: PROJECT, context: home });
+  const url = place.redis();
+  await beside(place, PROJECT, { env: { ...urls(url), ...(await worker()) } }, async (container) => {
+    await container.says(/ ready\./);
+    await container.isHealthy();
+    assert.equal(await python(place, url, ADD), '4');
+    assert.equal(await container.stop(), 0, container.output());
+  });
+}
 
 /**
  * Runs a Python worker without `-E` beside a manager without an app module, and checks that the manager records a task.

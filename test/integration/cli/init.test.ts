@@ -54,3 +54,31 @@ test('a second init writes the missing files of its own example', async () => {
   await project.celeriac(['init']);
   expect(filesOf(project).sort()).toEqual(written.sort());
 });
+
+async function initWith(celeriac: string, files: Readonly<Record<string, string>> = {}) {
+  const project = new Project();
+  project.write('package.json', JSON.stringify({ dependencies: { celeriac } }));
+  for (const [name, text] of Object.entries(files)) project.write(name, text);
+  const { stdout } = await project.celeriac(['init'], { npm_config_user_agent: '' });
+  return { stdout, dockerfile: project.read('Dockerfile') };
+}
+
+test("init's Dockerfile copies celeriac's tarball before it installs the packages", async () => {
+  const { stdout, dockerfile } = await initWith('file:vendor/celeriac-1.3.6.tgz');
+  expect(dockerfile).toContain('COPY ["vendor/*.tgz", "vendor/"]\nCOPY package*.json ./\nRUN npm ci');
+  expect(stdout).not.toContain('tgz');
+});
+
+test('init says how to bring a tarball into the project, and its Dockerfile expects it there', async () => {
+  const { stdout, dockerfile } = await initWith('../celeriac/celeriac-1.3.6.tgz', { 'yarn.lock': '' });
+  expect(stdout).toMatch(/copy that file into the project.*: yarn add \.\/celeriac-1\.3\.6\.tgz$/mu);
+  expect(dockerfile).toContain('COPY ["*.tgz", "./"]\n');
+});
+
+test('init says what an existing Dockerfile and .dockerignore need for a tarball', async () => {
+  const files = { Dockerfile: 'FROM celeriac\nCOPY package*.json ./\nRUN npm ci\n', '.dockerignore': '.env\n*.tgz\n' };
+  const { stdout, dockerfile } = await initWith('file:celeriac.tgz', files);
+  expect(stdout).toContain('kept    Dockerfile: before it installs the packages, it needs COPY ["*.tgz", "./"]\n');
+  expect(stdout).toContain("kept    .dockerignore: check that it does not exclude celeriac's tarball\n");
+  expect(dockerfile).toBe(files.Dockerfile);
+});

@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { serializeManifest, projectFiles, withScripts, type Manifest } from '../../../../src/cli/base/new-project.ts';
+import { findTarball } from '../../../../src/cli/base/tarball.ts';
 
 test('a generated JavaScript project has no types and needs no compiler', () => {
   const files = projectFiles({ name: "Ada's shop", isTypeScript: false });
@@ -46,4 +47,17 @@ test('only a project without code and scripts gets "type": "module"', () => {
 test('an existing package.json keeps its indentation and line endings when project setup edits it', () => {
   expect(serializeManifest({ name: 'shop' }, '\uFEFF{\r\n\t"name": "x"\r\n}')).toBe('{\r\n\t"name": "shop"\r\n}\r\n');
   expect(serializeManifest({ name: 'shop' })).toBe('{\n  "name": "shop"\n}\n');
+});
+
+test.each([
+  ['file:celeriac-1.3.6.tgz', 'COPY ["*.tgz", "./"]'],
+  ['./celeriac-1.3.6.tgz', 'COPY ["*.tgz", "./"]'],
+  ['file:./third party/celeriac.tar.gz', 'COPY ["third party/*.tar.gz", "third party/"]'],
+  ['file:/srv/celeriac.tgz', 'COPY ["*.tgz", "./"]'],
+  ['file:../celeriac', undefined],
+  ['https://files.example/celeriac.tgz', undefined],
+  ['^1.3.6', undefined],
+])('with celeriac from %s, the instruction that copies a tarball is %s', (celeriac, instruction) => {
+  const files = projectFiles({ name: 'shop', isTypeScript: true, tarball: findTarball({ celeriac }) });
+  expect(/^COPY \[.*/mu.exec(files.get('Dockerfile') ?? '')?.[0]).toBe(instruction);
 });
