@@ -129,6 +129,35 @@ describe('the progress of a job', () => {
     expect((await manager.pauseJob(id)).progress).toEqual({ current: 1, total: 2, percentage: 50, message: 'rows' });
   });
 
+  test('does not fall back under its first id while the job completes', async () => {
+    const turn = deferred<undefined>();
+    let runs = 0;
+    const { app, report, manager, reaches } = open();
+    const proxy = await Proxy.start(String(app.config.resultBackend));
+    const own = autoClose(new Celeriac('shop', { brokerUrl: proxy.url, resultBackend: proxy.url }));
+    own.task('report', { bind: true, job: true }, async (task, _title: string) => {
+      await task.progress((runs += 1), 2);
+      await turn.promise;
+      await task.pausePoint();
+    });
+    autoClose(await startTestWorker(own));
+    const { id } = await report.delay('a');
+    await until('the run', () => runs === 1);
+    await manager.pauseJob(id);
+    turn.resolve(undefined);
+    expect((await reaches(id, 'paused')).progress).toMatchObject({ current: 1 });
+    const copying = proxy.hold(
+      'command',
+      (words) => words.includes(`celery-task-meta-${id}`) && words.some((word) => word.includes('"SUCCESS"')),
+    );
+    const next = await manager.resumeJob(id);
+    const held = await copying;
+    const [first, last] = [await manager.getJob(id), await manager.getJob(next)];
+    held.pass();
+    expect([first.status, last.status]).toEqual(['resumed', 'completed']);
+    expect(first.progress).toEqual(last.progress);
+  });
+
   test('reaches the events of its first id through two resumes, up to its failure', async () => {
     const turns = [1, 2, 3].map(() => deferred<undefined>());
     let runs = 0;
