@@ -1,5 +1,5 @@
 /**
- * Decides what happens to a job that is revoked or expires before it starts.
+ * Decides what happens to a job that is revoked or expires before it starts, or is revoked in a run that ends with a wait.
  *
  * Older Python job managers pause a job by revoking it and setting `paused` in its metadata, in either order, and
  * resume it later. The job's message is therefore kept, and its chain or chord is failed only after a grace period.
@@ -55,4 +55,15 @@ export async function decideRevoked(
   if (record?.revokedAtMs == null) await store.setRecord(id, { revokedAt: String(revokedAtMs) });
   if (Date.now() < revokedAtMs + GRACE_MS) return { kind: 'undecided', untilMs: revokedAtMs + GRACE_MS };
   return { kind: hasPredecessors ? 'cancelled' : 'revoked' };
+}
+
+/**
+ * Returns true if the revoke of a running job is part of a pause. It also does so if the job cannot be read, because a
+ * cancel cannot be undone, and `decideRevoked` sees the suspended message again.
+ */
+export function isPauseByRevoke(store: JobStore, id: string): Promise<boolean> {
+  return store.readOne(id).then(
+    ({ meta }) => meta?.paused === true && !isCancelled(meta),
+    () => true,
+  );
 }

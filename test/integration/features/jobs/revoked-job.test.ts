@@ -1,12 +1,13 @@
 /** What Celery's revoke does to a job. Without `terminate`, it may be the pause of an older Python job manager. */
 import { describe, expect, test } from '@jest/globals';
+import { READ } from '../../../../src/features/jobs/store/access/scripts.ts';
 import { STANDARD_KEYS } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, chain, chord, JobManager } from '../../../../src/index.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
-import { Proxy } from '../../../support/proxy.ts';
+import { calls, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { until } from '../../../support/until.ts';
 import { testWorker } from '../../../support/worker.ts';
@@ -249,6 +250,98 @@ test('a plain revoke does not reach the successor, nor does a worker that learns
   expect(await app.control.inspect({ limit: 1, timeout: 60 }).revoked()).toEqual({ 'c@h': [first] });
   await manager.sendToJob(first, 'go', 'end');
   expect(await app.asyncResult(first).get({ timeout: 60 })).toBe('ended');
+});
+
+describe('a running job that is revoked, and then has only waits left', () => {
+  /** Revokes a job during a step beside a child. `endStep` lets the run end. Only the worker's backend uses the proxy. */
+  async function revokedInStep({ isPause }: { isPause: boolean }) {
+    const url = redis.freshDb();
+    const [proxy, port, lines] = [await Proxy.start(url), testPort(url), [] as string[]];
+    const stepEnd = deferred<undefined>();
+    let stepRuns = 0;
+    const open = (resultBackend: string): Celeriac => {
+      const own = autoClose(new Celeriac('revoked-job', { brokerUrl: url, resultBackend }));
+      own.configure({ logger: keepingLogger(lines) });
+      const child = own.task('child', { queue: 'children' }, () => 'done');
+      const work = (): Promise<undefined> => ((stepRuns += 1), stepEnd.promise);
+      own.task('job', { bind: true, job: true }, (task) =>
+        Promise.all([task.call('call', child.s()), task.step('work', work)]),
+      );
+      return own;
+    };
+    const [app, worker] = [open(url), testWorker(open(proxy.url))];
+    await worker.start();
+    onCleanup(() => stepEnd.resolve(undefined));
+    const manager = autoClose(new JobManager(app));
+    const id = await manager.createJob('job');
+    await until('the step and the child', async () => stepRuns === 1 && (await port.command('LLEN', 'children')) === 1);
+    const sent = JSON.parse(String(await port.command('LINDEX', 'children', 0))) as { headers: { id: string } };
+    const child = app.asyncResult(sent.headers.id);
+    await app.control.revoke(id, { reply: true, limit: 1, timeout: 60 });
+    if (isPause) await port.command('SET', STANDARD_KEYS.legacyMeta(id), JSON.stringify({ paused: true }), 'EX', 600);
+    const endStep = (): void => stepEnd.resolve(undefined);
+    /** Ends the step, and holds the reply that tells the worker whether the job is paused. */
+    const holdCheck = () => {
+      const holding = proxy.hold('reply', calls(READ));
+      endStep();
+      return holding;
+    };
+    const expectCancelled = async (): Promise<void> => {
+      await until('the end', async () => (await port.command('HGET', STANDARD_KEYS.record(id), 'ended_as')) !== null);
+      expect(await manager.getJob(id)).toMatchObject({ status: 'cancelled', state: 'REVOKED' });
+      await expect(child.get({ timeout: 60 })).rejects.toThrow('revoked');
+      expect(lines.filter((line) => line.includes('waits in step'))).toEqual([]);
+    };
+    const expectResumable = async (): Promise<void> => {
+      await until('the pause', async () => (await port.command('HEXISTS', STANDARD_KEYS.record(id), 'held_at')) === 1);
+      expect([(await manager.getJob(id)).status, await child.state()]).toEqual(['paused', 'PENDING']);
+      await manager.resumeJob(id);
+      await app.control.addConsumer('children');
+      await until('the end', async () => (await manager.getJob(id)).status === 'completed');
+      expect([await app.asyncResult(id).get(), stepRuns]).toEqual([['done', null], 1]);
+    };
+    return { app, id, lines, proxy, worker, endStep, holdCheck, expectCancelled, expectResumable };
+  }
+
+  test('is paused if the revoke was part of a pause, and keeps its step and its child', async () => {
+    const { endStep, expectResumable } = await revokedInStep({ isPause: true });
+    endStep();
+    await expectResumable();
+  });
+
+  test('ends at once with its child after a plain revoke', async () => {
+    const { endStep, expectCancelled } = await revokedInStep({ isPause: false });
+    endStep();
+    await expectCancelled();
+  });
+
+  test('is not cancelled if its worker fails to read whether it is paused', async () => {
+    const { proxy, endStep, expectResumable } = await revokedInStep({ isPause: true });
+    let reads = 0;
+    proxy.fail((command) => calls(READ)(command) && (reads += 1) === 1);
+    endStep();
+    await expectResumable();
+  });
+
+  test('ends at once with its child if it is terminated while its worker reads that it is paused', async () => {
+    const { app, id, lines, holdCheck, expectCancelled } = await revokedInStep({ isPause: true });
+    const held = await holdCheck();
+    await app.control.revoke(id, { terminate: true });
+    await until('the terminate', () => lines.some((line) => line.includes(`Terminating ${id}`)));
+    held.pass();
+    await expectCancelled();
+  });
+
+  test.each(['warm', 'cold'] as const)('is paused by the next worker after a %s stop during that read', async (how) => {
+    const { app, worker, holdCheck, expectResumable } = await revokedInStep({ isPause: true });
+    const held = await holdCheck();
+    const stopping = worker.stop(how);
+    if (how === 'cold') await until('the requeue', async () => (await app.broker.command('LLEN', 'celery')) === 1);
+    held.pass();
+    await stopping;
+    await testWorker(app, { nodename: 'next@h' }).start();
+    await expectResumable();
+  });
 });
 
 /** The job `nested` calls itself `depth` times. Each run goes on beside its call until it is aborted. */
