@@ -7,6 +7,7 @@ import { Celeriac } from '../../../src/app/app.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { startWithFlower } from '../../support/flower.ts';
+import { endPausedJobs, PAUSABLE } from '../../support/job-ends.ts';
 import type { RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
@@ -291,6 +292,21 @@ describe("Flower's worker controls", () => {
     const time = await post('/api/task/timeout/tasks.echo', { workername: node, soft: '5', hard: '10' });
     expect([time.status, time.text]).toEqual([200, expect.stringContaining('time limits set successfully')]);
   });
+});
+
+test('Flower shows each id of a job that was paused in the state that the job has ended with', async () => {
+  const { succeeded, failed, cancelled, terminated, withdrawn } = await endPausedJobs(broker);
+  const expected: [ids: string[], row: { state: string } & Json][] = [
+    [succeeded, { state: 'SUCCESS', result: "'printed'" }],
+    [failed, { state: 'FAILURE', exception: expect.stringContaining('out of paper') }],
+    [[...cancelled, ...terminated, ...withdrawn], { state: 'REVOKED' }],
+  ];
+  for (const [ids, row] of expected)
+    for (const id of ids) {
+      await reaches(id, row.state);
+      expect(await task(id)).toMatchObject({ ...row, name: PAUSABLE });
+      expect(await get(`/api/task/result/${id}`)).toMatchObject({ state: row.state });
+    }
 });
 
 test("Flower's metrics count the worker's tasks, and its log has no errors or clock drift warnings", async () => {
