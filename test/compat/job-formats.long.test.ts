@@ -21,3 +21,7 @@ test('carriers, waiting copies, replacements and layouts of formats 9 to 12 are 
 test('the writers of checkpoints of format 13 are read without loss', async () => {
   expect(await runCheck('data/marks.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });
+
+test('the cancelled jobs of format 14 are read without loss', async () => {
+  expect(await runCheck('data/cancels.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
+});

@@ -36,6 +36,7 @@ export const RELEASES = [
   '01a772f',
   '654ddc0',
   '36df844',
+  'aee8393',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
