@@ -15,6 +15,8 @@ const root = join(import.meta.dirname, '..', '..', '..');
 const page = readFileSync(join(root, 'docs', 'start', 'pausable-job.md'), 'utf8');
 const blocks = [...page.matchAll(/^```\w+\n([^]*?)^```/gmu)].map(([, code = '']) => code);
 const server = useRedis();
+/** With a socket as its input, bash may read ~/.bashrc, which can put another Python first on the PATH. */
+const BASH = ['--norc', '-ec'];
 
 /** Creates a project as installing celeriac from a folder does. */
 function newProject(): string {
@@ -53,10 +55,10 @@ test('a job that is moved as the page says pauses and resumes from Python, and e
 
   const fileOf = (code: string): string => join(project, /^(?:#|\/\/) (\S+)/u.exec(code)?.[1] ?? '');
   const shell = (lines: string): Promise<unknown> =>
-    promisify(execFile)('bash', ['-ec', lines], { cwd: project, env: environment() });
+    promisify(execFile)('bash', [...BASH, lines], { cwd: project, env: environment() });
   const start = async (line: string, env: NodeJS.ProcessEnv, ready: RegExp | null): Promise<RunningWorker> =>
     autoClose(
-      await launch('bash', ['-ec', `cd "$0"; exec ${line}`, project], { ...environment(), ...env }, ready, 'pipe'),
+      await launch('bash', [...BASH, `cd "$0"; exec ${line}`, project], { ...environment(), ...env }, ready, 'pipe'),
     );
   const startWorker = async (env: NodeJS.ProcessEnv): Promise<RunningWorker> => {
     const worker = await start(workerLine, env, / ready\./u);
