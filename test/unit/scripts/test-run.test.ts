@@ -80,8 +80,8 @@ describe('the recorded durations of test files', () => {
   const quick = (STATIC_SECONDS + estimateWallTime(secondsOf('quick'), 3)) / 60;
   /** A fresh clone installs and builds first. */
   const INSTALL_MINUTES = 2;
-  /** The machine of `.ci/run` has slower cores. It took 56.7 minutes for an estimate of 40.7. */
-  const SLOWDOWN = 1.4;
+  /** The durations are from the machine of `.ci/run`, whose speed varies from day to day. */
+  const SLOWDOWN = 1.2;
 
   /** A sum says nothing if over 2% of the files are missing from it. CONTRIBUTING.md says how to record them. */
   function expectRecorded(): void {
