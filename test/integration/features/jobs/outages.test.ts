@@ -77,20 +77,17 @@ test('a job waits at its next checkpoint until Redis is back, and repeats nothin
 });
 
 test('task.throttle inside run() waits while Redis refuses writes', async () => {
-  const { url, proxy, result, openGate } = await startJob(async (task, gate) => {
+  const { proxy, result, openGate } = await startJob(async (task, gate) => {
     const ask = (task.app as Celeriac).task('ask', { bind: true }, (inner) => inner.throttle('api', '100/s'));
     await gate();
     return ask.run().then(() => 'done');
   });
-  const admin = testPort(url);
-  const needReplicas = (count: number) => admin.command('CONFIG', 'SET', 'min-replicas-to-write', count);
-  onCleanup(() => needReplicas(0));
-  await needReplicas(1);
-  let attempts = 0;
-  proxy.fail((command) => ((attempts += Number(command.includes('celeriac:turns:api'))), false));
+  // Redis 6.2 does not apply `min-replicas-to-write` to scripts, so the proxy causes the refusals.
+  let refusals = 0;
+  proxy.fail((command) => command.includes('celeriac:turns:api') && (refusals += 1) > 0);
   openGate();
-  await until('the throttle has been refused several times', () => attempts >= 5);
-  await needReplicas(0);
+  await until('the throttle has been refused several times', () => refusals >= 5);
+  proxy.fail(null);
   expect(await result.get({ timeout: 60 })).toBe('done');
 });
 
