@@ -10,6 +10,7 @@ import { Celeriac, Decimal } from '../../../src/index.ts';
 import { message } from '../../support/bad-messages.ts';
 import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../../support/processes.ts';
+import { Proxy } from '../../support/proxy.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
@@ -33,6 +34,7 @@ const signature = (task: string, queue: string): string =>
 
 describe.each(['async', 'prefork'])('with two copies in pool %s', (pool) => {
   let app: Celeriac;
+  let proxy: Proxy;
   let worker: RunningWorker;
 
   beforeAll(async () => {
@@ -41,7 +43,8 @@ describe.each(['async', 'prefork'])('with two copies in pool %s', (pool) => {
     const unused = pool === 'async' ? ['--max-tasks-per-child', '9'] : ['-c', '1', '--autoscale', '1,1'];
     const module = join(root, 'test', 'fixtures', 'apps', 'two-copies.mjs');
     const args = ['-P', pool, '--without-mingle', ...unused];
-    worker = autoClose(await startWorker({ broker }, { checkout, app: module, args }));
+    proxy = await Proxy.start(broker);
+    worker = autoClose(await startWorker({ broker: proxy.url }, { checkout, app: module, args }));
   });
 
   const run = async (name: string, ...args: unknown[]): Promise<unknown> =>
@@ -145,12 +148,13 @@ describe.each(['async', 'prefork'])('with two copies in pool %s', (pool) => {
     expect(await run('configure', 'maxmemory', 1)).toBe('done');
   });
 
-  test('a send waits while Redis refuses all writes, and the worker logs that', async () => {
-    const allowWrites = () => app.broker.command('CONFIG', 'SET', 'min-replicas-to-write', 0);
-    onCleanup(allowWrites);
-    const sent = await app.sendTask('configure', { args: ['min-replicas-to-write', 1, true] });
+  test('a send waits while Redis refuses it, and the worker logs that', async () => {
+    onCleanup(() => proxy.fail(null));
+    proxy.fail((command) => command.includes('refused'));
+    const sent = await app.sendTask('send', { args: ['refused'] });
     await logged('The sends of tasks wait in this worker');
-    await allowWrites();
+    proxy.fail(null);
     expect(await sent.get({ timeout: 30 })).toBe('done');
+    expect(await app.broker.command('LLEN', 'refused')).toBe(1);
   });
 });
