@@ -1,5 +1,11 @@
 import { describe, expect, test } from '@jest/globals';
-import { Celeriac, defineResource, SoftTimeLimitExceeded, type TaskContext } from '../../../src/index.ts';
+import {
+  Celeriac,
+  defineResource,
+  SoftTimeLimitExceeded,
+  TaskRevokedError,
+  type TaskContext,
+} from '../../../src/index.ts';
 import { runTask } from '../../../src/testing/index.ts';
 
 const app = new Celeriac('test', { brokerUrl: 'redis://127.0.0.1:1/0' });
@@ -102,5 +108,11 @@ describe('runTask of celeriac/testing', () => {
       await new Promise((_resolve, reject) => setTimeout(() => reject(self.signal.reason as Error), 1));
     });
     expect((await runTask(task, { controller })).error).toBeInstanceOf(SoftTimeLimitExceeded);
+  });
+
+  test('ends a terminated task as revoked even if it returns, as a worker does', async () => {
+    const controller = new AbortController();
+    const task = app.task('returning', () => controller.abort(new TaskRevokedError('terminated')));
+    expect((await runTask(task, { controller })).outcome.kind).toBe('revoked');
   });
 });
