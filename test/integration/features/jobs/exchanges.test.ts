@@ -77,6 +77,16 @@ test('a job that is sent as a task is registered, started, marked as succeeding 
   expect(await meta()).toMatchObject({ task_name: 'work', status: 'completed', started_at: await field('started_at') });
 });
 
+test.each([
+  ['no pause flag needs no further call', '0', []],
+  ['its pause flag reads whether it is cancelled', '1', ['GET']],
+])('a job that returns after it has seen %s', async (_what, flag, further) => {
+  await start((task) => redis.command('SET', keys.pause(ID), flag).then(() => task.job.isPauseAsked()));
+  await send();
+  await reaches('completed');
+  expect(sent).toEqual(['job-register', 'job-start', 'MGET', ...further, 'job-set-run-fields', 'job-end']);
+});
+
 test('createJob makes two calls besides its send, and the worker only reads that job on arrival', async () => {
   const app = autoClose(new Celeriac('manager', { brokerUrl: url, resultBackend: proxy.url }));
   await autoClose(new JobManager(app)).createJob('work', { jobId: ID, userId: 'ann' });

@@ -1,0 +1,154 @@
+/** How a run ends that is told to stop, whether its handler throws or returns. */
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { randomUUID } from 'node:crypto';
+import { join } from 'node:path';
+import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
+import { chain, chord, Pause, signals, type TaskContext } from '../../../../src/index.ts';
+import { deferred } from '../../../../src/util/async/deferred.ts';
+import { onCleanup } from '../../../support/cleanup.ts';
+import { useRedis } from '../../../support/fixture.ts';
+import { startWorker, type RunningWorker } from '../../../support/processes.ts';
+import { openShop } from '../../../support/shop.ts';
+import { until } from '../../../support/until.ts';
+import { usageWarnings } from '../../../support/usage-warnings.ts';
+
+const server = useRedis();
+let shop: ReturnType<typeof openShop>;
+
+const redis = (name: string, ...args: (string | number)[]) => shop.app.broker.command(name, ...args);
+/** Resolves once the worker has acted on it. */
+const revoke = (id: string, options = {}) =>
+  shop.app.control.revoke(id, { ...options, reply: true, limit: 1, timeout: 60 });
+const terminate = (id: string, signal = 'SIGTERM') => revoke(id, { terminate: true, signal });
+
+async function finalState(id: string): Promise<string> {
+  const result = shop.app.asyncResult(id);
+  await until(`task ${id} has ended`, () => result.ready());
+  return result.state();
+}
+
+describe.each(['async', 'prefork'])('in pool %s', (pool) => {
+  const HANDLERS = ['throws', 'catches', 'leaves', 'skips'];
+  const app = join(import.meta.dirname, '../../../fixtures/apps/stops.mjs');
+  let broker: string;
+  let worker: RunningWorker;
+  const start = async () => void (worker = await startWorker({ broker }, { app, args: ['-P', pool, '-c', '4'] }));
+  beforeAll(async () => {
+    broker = server.freshDb();
+    shop = openShop(broker);
+    await start();
+  });
+
+  const STOPS = {
+    'a cancel': (ids: string[]) => Promise.all(ids.map((id) => shop.jobs.cancelJob(id))),
+    'a terminate': (ids: string[]) => Promise.all(ids.map((id) => terminate(id))),
+    SIGUSR1: (ids: string[]) => Promise.all(ids.map((id) => terminate(id, 'SIGUSR1'))),
+    'the soft limit': () => Promise.resolve(),
+    'a cold shutdown': () => worker.kill('SIGQUIT').then(start),
+  };
+
+  test.each<[keyof typeof STOPS, string[], number]>([
+    ['a cancel', ['REVOKED', 'REVOKED', 'REVOKED', 'REVOKED'], 3],
+    ['a terminate', ['REVOKED', 'REVOKED', 'REVOKED', 'REVOKED'], 3],
+    ['SIGUSR1', ['REVOKED', 'SUCCESS', 'SUCCESS', 'REVOKED'], 3],
+    ['the soft limit', ['FAILURE', 'SUCCESS', 'SUCCESS', 'FAILURE'], 3],
+    // This is last, since it ends the shared worker.
+    ['a cold shutdown', ['SUCCESS', 'SUCCESS', 'SUCCESS', 'SUCCESS'], 6],
+  ])('after %s, handlers that throw, catch all, leave or skip end as %j, at row %i', async (stop, states, end) => {
+    const stopped = worker;
+    const options = stop === 'the soft limit' ? { softTimeLimit: 4 } : {};
+    const chains = await Promise.all(
+      HANDLERS.map((name) => chain(shop.app.signature(name, options), shop.app.signature('publish')).applyAsync()),
+    );
+    const ids = chains.map(({ parent }) => parent?.id as string);
+    for (const id of ids) await until(`job ${id} waits`, () => redis('SISMEMBER', 'waiting', id));
+    await STOPS[stop](ids);
+
+    for (const { id } of chains) await finalState(id);
+    const ends = ids.map(async (id) => ({
+      state: await finalState(id),
+      hasNextRun: (await redis('SISMEMBER', 'published', id)) === 1,
+      rows: ((await redis('LRANGE', `rows:${id}`, 0, -1)) as string[]).map(Number),
+    }));
+    expect(await Promise.all(ends)).toEqual(
+      states.map((state, index) => ({
+        state,
+        hasNextRun: state === 'SUCCESS',
+        rows: [...Array(end).keys()].filter((row) => row !== 1 || HANDLERS[index] !== 'skips'),
+      })),
+    );
+    expect(usageWarnings(stopped.output())).toEqual([]);
+  });
+});
+
+describe('a handler that returns', () => {
+  beforeEach(() => void (shop = openShop(server.freshDb())));
+
+  async function run(handler: (task: TaskContext) => Promise<unknown>, options = {}): Promise<string> {
+    const task = shop.app.task(randomUUID(), { bind: true, ...options }, handler);
+    await shop.start();
+    return finalState((await task.delay()).id);
+  }
+
+  test.each([
+    [['SIGUSR1', 'SIGTERM'], 'REVOKED'],
+    [['SIGTERM', 'SIGUSR1'], 'REVOKED'],
+  ])('after the signals %j ends as %s', async (sent, state) => {
+    const handler = async ({ request }: TaskContext) => {
+      for (const signal of sent) await terminate(request.id, signal);
+    };
+    expect(await run(handler)).toBe(state);
+  });
+
+  test('after its soft limit and a terminate is revoked', async () => {
+    const handler = ({ signal, request }: TaskContext) =>
+      until('the soft limit', () => signal.aborted).then(() => terminate(request.id));
+    expect(await run(handler, { softTimeLimit: 0.01 })).toBe('REVOKED');
+  });
+
+  test('after a plain revoke succeeds', async () => {
+    const succeeded = deferred<void>();
+    await run(({ request }) => revoke(request.id), { onSuccess: () => succeeded.resolve() });
+    await expect(succeeded.promise).resolves.toBeUndefined();
+  });
+
+  test('after a terminate fails its chord, and taskRevoked is sent', async () => {
+    const reasons: string[] = [];
+    onCleanup(signals.taskRevoked.connect(({ reason }) => void reasons.push(reason)));
+    const part = shop.app.task('part', { bind: true }, ({ request }) => terminate(request.id));
+    const body = shop.app.task('body', (results: unknown[]) => results);
+    await shop.start();
+    const result = await chord([part.s()], body.s()).applyAsync();
+    expect(await finalState(result.id)).toBe('FAILURE');
+    await until('the signal is sent', () => reasons.length > 0);
+    expect(reasons).toEqual(['terminated']);
+  });
+
+  describe.each([
+    ['checks the flag', (task: TaskContext) => task.job.isPauseAsked()],
+    ['catches the pause of a list', (task: TaskContext) => task.processWithCheckpoints([1], String).catch(String)],
+  ])('and only %s', (_name, react) => {
+    test.each([
+      // That is a cancel whose terminate has not arrived yet.
+      ['a cancel', 'REVOKED', async (id: string) => (await shop.jobs.parts()).store.cancel(id)],
+      ['a pause', 'SUCCESS', (id: string) => redis('SET', keys.pause(id), '1')],
+    ])('ends after %s as %s', async (_stop, state, stop) => {
+      expect(await run((task) => stop(task.request.id).then(() => react(task)), { job: true })).toBe(state);
+    });
+  });
+
+  test.each([
+    [1, []],
+    [3, [expect.stringContaining('if (error instanceof Pause || task.signal.aborted) throw error')]],
+  ])('after it has caught its stop at %i pause points is warned only of a second one', async (count, warnings) => {
+    const handler = async (task: TaskContext) => {
+      await until('the soft limit', () => task.signal.aborted);
+      for (let row = 0; row < count; row += 1)
+        await task.pausePoint().catch((error: unknown) => {
+          if (error instanceof Pause) throw error;
+        });
+    };
+    expect(await run(handler, { job: true, softTimeLimit: 0.01 })).toBe('SUCCESS');
+    expect(shop.warnings()).toEqual(warnings);
+  });
+});
