@@ -107,9 +107,12 @@ describe('a handler that returns', () => {
   });
 
   test('after a plain revoke succeeds', async () => {
-    const succeeded = deferred<void>();
-    await run(({ request }) => revoke(request.id), { onSuccess: () => succeeded.resolve() });
-    await expect(succeeded.promise).resolves.toBeUndefined();
+    const task = shop.app.task('revoked', { bind: true }, ({ request }) => revoke(request.id).then(() => 'whole'));
+    const succeeded = deferred<string>();
+    const next = shop.app.task('next', (result: string) => succeeded.resolve(result));
+    await shop.start();
+    await task.applyAsync({ link: next.s() });
+    expect(await succeeded.promise).toBe('whole');
   });
 
   test('after a terminate fails its chord, and taskRevoked is sent', async () => {
@@ -124,7 +127,7 @@ describe('a handler that returns', () => {
     expect(reasons).toEqual(['terminated']);
   });
 
-  describe.each([
+  describe.each<[string, (task: TaskContext) => unknown]>([
     ['checks the flag', (task: TaskContext) => task.job.isPauseAsked()],
     ['catches the pause of a list', (task: TaskContext) => task.processWithCheckpoints([1], String).catch(String)],
   ])('and only %s', (_name, react) => {
