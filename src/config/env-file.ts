@@ -7,18 +7,41 @@ import { parseEnvText, type ParsedEnv } from './env-syntax.ts';
 import type { Environment } from './environment.ts';
 import { readText } from './read-text.ts';
 
-/** Matches the names of the environment variables that celeriac reads. */
+/** Matches the names of the environment variables that show that a file is meant for celeriac. */
 const CELERIAC_VARIABLE = /^(?:CELERY_|CELERIAC_|REDIS_(?:URL|BACKEND_URL|HOST)$|BROKER_URL$|RESULT_BACKEND$)/u;
+/** Matches the other variables that celeriac reads, which a file may also set for another program. */
+const SHARED_VARIABLE = new RegExp(
+  `^(?:${[
+    'REDIS_(?:PORT|DB|USERNAME|PASSWORD)',
+    'PG(?:HOST|HOSTADDR|PORT|USER|PASSWORD|PASSFILE|DATABASE|OPTIONS|SSL[A-Z]+|SERVICE|SERVICEFILE|SYSCONFDIR|TZ)',
+    'CONFIG_MODULE|REMAP_SIGTERM|AUTOSCALE_KEEPALIVE|SSL_CERT_(?:FILE|DIR)|NODE_EXTRA_CA_CERTS|TZ',
+  ].join('|')})$`,
+  'u',
+);
+/** Matches what python-dotenv expands, also in quotes: `${NAME}` and `${NAME:-default}`. */
+const REFERENCE = /\$\{[^{}]+\}/u;
 
 /**
  * Copies the file's variables into `env`. As in Node.js, variables that are already set take precedence.
- * @returns a warning for each piece of the file that was not used
+ * @returns a warning for each piece of the file that was not used or not expanded
  * @throws ConfigError if the file cannot be read.
  */
 export function loadEnvFile(file: string, env: Record<string, string | undefined>): string[] {
   const { variables, warnings } = parseEnvFile(file);
   for (const [name, value] of variables) env[name] ??= value;
-  return warnings.map((warning) => `${file}, ${warning}`);
+  // Node.js reads `--env-file` too, so a variable that was set already may still be from the file.
+  const used = [...variables].filter(([name]) => REFERENCE.test(env[name] ?? ''));
+  return [...warnings.map((warning) => `${file}, ${warning}`), ...referenceWarnings(file, used)];
+}
+
+/** The warnings quote no part of a value, which may be a password. */
+function referenceWarnings(file: string, variables: readonly [string, string][]): string[] {
+  return variables
+    .filter(([name, value]) => REFERENCE.test(value) && (CELERIAC_VARIABLE.test(name) || SHARED_VARIABLE.test(name)))
+    .map(
+      ([name]) =>
+        `${file}: the value of ${name} has a \${...}, which celeriac does not expand; write the whole value, or set the variable in the environment`,
+    );
 }
 
 /**
@@ -27,13 +50,22 @@ export function loadEnvFile(file: string, env: Record<string, string | undefined
  * precedence.
  *
  * @param env - the environment into which the file has been loaded.
+ * @param warn - called for each changed value that is not expanded.
  */
-export function envFileReloader(file: string, env: Environment): () => Record<string, string | undefined> {
+export function envFileReloader(
+  file: string,
+  env: Environment,
+  warn: (warning: string) => void,
+): () => Record<string, string | undefined> {
   const loaded = readEnvFile(file).flatMap(([name, value]) => (env[name] === value ? [name] : []));
-  return () => ({
-    ...Object.fromEntries(loaded.map((name) => [name, undefined])),
-    ...Object.fromEntries(readEnvFile(file).filter(([name]) => loaded.includes(name) || env[name] === undefined)),
-  });
+  let previous = env;
+  return () => {
+    const used = readEnvFile(file).filter(([name]) => loaded.includes(name) || env[name] === undefined);
+    const changed = used.filter(([name, value]) => value !== previous[name]);
+    for (const warning of referenceWarnings(file, changed)) warn(warning);
+    previous = Object.fromEntries(used);
+    return { ...Object.fromEntries(loaded.map((name) => [name, undefined])), ...previous };
+  };
 }
 
 /**

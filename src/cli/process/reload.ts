@@ -73,7 +73,10 @@ class Reloader {
   constructor(options: ReloadOptions, journal: string) {
     this.#options = options;
     this.#journal = journal;
-    this.#readVariables = options.envFile === undefined ? () => ({}) : envFileReloader(options.envFile, process.env);
+    this.#readVariables =
+      options.envFile === undefined
+        ? () => ({})
+        : envFileReloader(options.envFile, process.env, (warning) => warn(`Warning: ${warning}`));
   }
 
   async run(): Promise<number> {

@@ -38,3 +38,10 @@ test('a repeated --env-file warns of the file that is ignored', async () => {
   expect(stderr).toContain('first.env is ignored');
   expect(stdout).toMatch(/task_time_limit: 77$/mu);
 });
+
+test('a reference to another variable causes a warning, also if the value is then refused', async () => {
+  writeFileSync(join(folder, 'shared.env'), 'LIMIT=5\nCELERY_TASK_TIME_LIMIT=${LIMIT}\n');
+  await expect(report(['--env-file', 'shared.env'])).rejects.toMatchObject({
+    stderr: expect.stringMatching(/^Warning: shared\.env: the value of CELERY_TASK_TIME_LIMIT .* does not expand/u),
+  });
+});
