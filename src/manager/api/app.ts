@@ -125,10 +125,13 @@ export async function createApi(
   // app, so that authenticated API requests are limited only per user, even if many users share an address.
   publicRouter.use(perAddress);
   for (const base of ['/', '/api/v1']) {
-    publicRouter.use(base, pageRoutes());
+    publicRouter.use(base, pageRoutes(base === '/' ? '.' : '../..'));
     publicRouter
       .route(base === '/' ? '/openapi.json' : `${base}/openapi.json`)
-      .get((_request: Request, response: Response) => void response.json(document))
+      .get(
+        ({ baseUrl }: Request, response: Response) =>
+          void response.json({ ...document, servers: [{ url: baseUrl || '/' }] }),
+      )
       .all(notAllowed('GET'));
   }
   // Enter the router for unauthenticated routes only if the path matches PUBLIC_PATHS. All other requests skip its rate

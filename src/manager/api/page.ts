@@ -12,21 +12,28 @@ const HTML = `<!doctype html>
 </html>
 `;
 
-const START = `SwaggerUIBundle({ url: 'openapi.json', dom_id: '#page', validatorUrl: null });\n`;
+/** Only the browser knows a proxy's prefix, so the script replaces the server that the document names. */
+const startScript = (root: string): string => `const servers = [{ url: new URL('${root}', location.href).href }];
+const updateJsonSpec = (update) => (spec) => update({ ...spec, servers });
+const plugins = [() => ({ statePlugins: { spec: { wrapActions: { updateJsonSpec } } } })];
+SwaggerUIBundle({ url: 'openapi.json', dom_id: '#page', validatorUrl: null, plugins });
+`;
 
-export function pageRoutes(): Router {
+/** @param root - the manager's root, relative to the page */
+export function pageRoutes(root: string): Router {
+  const start = startScript(root);
   const router = Router();
   router.get('/docs', (request: Request, response: Response) => {
     // Redirect `/docs/` to `/docs`. The page refers to its assets as `docs/...`, which the browser would resolve to
     // `/docs/docs/...` after a trailing slash.
-    if (request.path.endsWith('/')) response.redirect(308, `${request.baseUrl}/docs`);
+    if (request.path.endsWith('/')) response.redirect(308, '../docs');
     else if (existsSync(FILES)) response.type('html').send(HTML);
     else
       response
         .type('text')
         .send('This page requires a build (npm run build). The OpenAPI document is at openapi.json.\n');
   });
-  router.get('/docs/start.js', (_request: Request, response: Response) => void response.type('js').send(START));
+  router.get('/docs/start.js', (_request: Request, response: Response) => void response.type('js').send(start));
   router.use('/docs', express.static(FILES, { index: false, fallthrough: true }));
   return router;
 }
