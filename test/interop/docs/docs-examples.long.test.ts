@@ -16,6 +16,7 @@ import { testPort } from '../../support/channel.ts';
 import { isTest, isTracing, writeExamples, type Example } from '../../support/examples.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { findPython, startWorker } from '../../support/processes.ts';
+import { openShop } from '../../support/shop.ts';
 import { until } from '../../support/until.ts';
 import { usageWarnings } from '../../support/usage-warnings.ts';
 
@@ -102,6 +103,58 @@ test('the example with a position of its own saves it before any pause, and caus
   await jobs.cancelJob(id);
 
   expect(data.next).toBeGreaterThanOrEqual(200);
+  expect(usageWarnings(worker.output())).toEqual([]);
+});
+
+/** Requests a pause just before the fifth check for one, in the first run of each job. */
+const PAUSING = `
+import './checkpoints/files.ts';
+import './checkpoints/lines.ts';
+import './lists/invitations.ts';
+import { app } from './readme/tasks.ts';
+export { app };
+
+const paused = new Set();
+app.use(({ job, name, request }, next) => {
+  const check = job.isPauseAsked.bind(job);
+  let count = 0;
+  job.isPauseAsked = async () => {
+    if ((count += 1) === 5 && !paused.has(name)) {
+      paused.add(name);
+      await app.broker.command('SET', 'job:pause:' + request.id, '1');
+    }
+    return check();
+  };
+  return next();
+});
+`;
+
+test('the examples with a bad row, several files and a changing list get all rows after a pause, without a warning', async () => {
+  const [broker, module] = [server.freshDb(), join(folder, 'pausing.ts')];
+  writeFileSync(module, PAUSING);
+  const files = ['a', 'b'].map((name) => {
+    writeFileSync(join(folder, name), `${name}1\n${name}2\n${name}3\n`);
+    return join(folder, name);
+  });
+  const env = { CELERY_BROKER_URL: broker, CELERY_RESULT_BACKEND: broker };
+  const worker = await startWorker({ broker }, { app: module, env });
+  const { app, jobs, reaches } = openShop(broker);
+  async function pauseAndResume(name: string, ...args: unknown[]): Promise<unknown> {
+    const id = await jobs.createJob(name, { args });
+    expect(await reaches(id, 'paused', 'completed', 'failed')).toBe('paused');
+    return app.asyncResult(await jobs.resumeJob(id)).get();
+  }
+
+  await pauseAndResume('lines.import', ['0', 'bad', '2', '3', '4', '5']);
+  await pauseAndResume('files.import', files);
+  expect(await pauseAndResume('invitations.send')).toEqual([...Array(500).keys()]);
+  await worker.stop();
+  expect(
+    worker
+      .output()
+      .match(/(?<=imported )\w+|skipped line \d/gu)
+      ?.join(),
+  ).toBe('0,skipped line 1,2,3,4,5,a1,a2,a3,b1,b2,b3');
   expect(usageWarnings(worker.output())).toEqual([]);
 });
 
