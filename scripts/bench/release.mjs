@@ -9,8 +9,8 @@ import { inCache, inRoot } from '../bootstrap/paths.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { projectRoot, workers } from './places.mjs';
 
-/** The release that the current code is compared with: 1.3.6. */
-export const RELEASE = 'a5c94c11';
+/** The release that the current code is compared with: 1.4.0. */
+export const RELEASE = 'b2dd429c';
 export const releaseRoot = inCache('bench', RELEASE);
 
 const SOURCES = ['src', 'scripts', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
