@@ -61,7 +61,27 @@ test.each([true, false])(
   },
 );
 
-(isReleaseRun && (await whyNotReleased(RELEASE)) === undefined ? test : test.skip)(
+const testWithRelease = isReleaseRun && (await whyNotReleased(RELEASE)) === undefined ? test : test.skip;
+
+testWithRelease("a receiver of 1.3.6 hears a resumed job's end once for each id", async () => {
+  const [url, index] = [server.freshDb(), join(await releasedCheckout(RELEASE), 'dist', 'index.js')];
+  const program = `
+    const { Celeriac } = await import(${JSON.stringify(index)});
+    const app = new Celeriac('old', { brokerUrl: ${JSON.stringify(url)} });
+    await app.events.receiver({ 'task-succeeded': ({ uuid }) => console.log(uuid) }).start();
+    console.log('ready');`;
+  const receiver = await launch(process.execPath, ['--input-type=module', '-e', program], process.env, /ready/u);
+  const { succeeded } = await endPausedJobs(url);
+  const heard = () =>
+    receiver
+      .output()
+      .split('\n')
+      .filter((id) => succeeded.includes(id));
+  await until('each id is heard', () => heard().length >= succeeded.length);
+  expect(heard().sort()).toEqual(succeeded.toSorted());
+});
+
+testWithRelease(
   'a manager of 1.3.6 counts a paused job once',
   async () => {
     const url = server.freshDb();
