@@ -37,6 +37,7 @@ export const RELEASES = [
   '654ddc0',
   '36df844',
   'aee8393',
+  '07fcdbf',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
