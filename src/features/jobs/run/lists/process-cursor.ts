@@ -38,7 +38,10 @@ export interface CursorOptions<Item, State = undefined> {
   readonly total?: number;
   /** Returns the progress message for an item. @defaultValue `Processing item 3` */
   readonly message?: (item: Item, index: number) => string;
-  /** The initial value of a JSON object or array that the callback can modify. It is saved with the cursor. */
+  /**
+   * The initial value of an object or array. It is copied as JSON, so it must be plain data. The callback receives the
+   * copy as its third argument. That copy is saved with the cursor, and changes to the original are lost.
+   */
   readonly state?: State;
 }
 
@@ -46,7 +49,7 @@ export interface CursorOptions<Item, State = undefined> {
 export interface CursorResult<State = undefined> {
   /** Number of finished items, including those from earlier runs. */
   readonly processed: number;
-  /** The option `state`, as the last item left it. */
+  /** The copy of the option `state`, as the last item left it. */
   readonly state: State;
 }
 
@@ -78,7 +81,7 @@ export async function processCursor<Item, Cursor, State>(
   const loop = new ItemLoop('processWithCursor', ports, options, write);
   checkArguments(source, options);
   const saved = ((await ports.checkpoint.load()) ?? {}) as Saved;
-  const state = options.state === undefined ? null : new SharedState<State>(saved.state ?? options.state);
+  const state = options.state === undefined ? null : new SharedState<State>(ports.task, options.state, saved.state);
   let { cursor, processed = 0, duplicate = null, changed_type: changedType = null } = saved;
   if (duplicate !== null) throw duplicateError(duplicate);
   if (processed > 0) await ports.onSkip?.();
@@ -125,6 +128,7 @@ export async function processCursor<Item, Cursor, State>(
 
   await loop.run(entries(), {
     isFull: () => ahead.size >= MAX_ITEMS_AHEAD,
+    onEnd: () => state?.checkUse(each),
     paused: () => [processed, total, `Paused after ${processed}`],
     isPauseAsked: () =>
       performance.now() - checkedAt >= PAUSE_CHECK_INTERVAL_MS &&
