@@ -86,6 +86,7 @@ export async function ensurePython({ log, install = false, forTests = false }) {
     try {
       if (isSkipped(name)) throw new Error(SKIPPED);
       const found = await way();
+      if (reasons.length > 0) log.step('python', `the project's own environment is not used (${reasons.join('; ')})`);
       const versions = Object.entries(found.versions).map(([name, version]) => `${name} ${version}`);
       log.step(
         'python',

@@ -200,12 +200,19 @@ async function runFiles(files, env) {
 async function preparePython(env, files, withConformance) {
   delete env.CELERIAC_TEST_PYTHON;
   delete env.CELERIAC_TEST_PYTHON_5_6;
+  delete env.CELERIAC_TEST_MAY_LACK_PACKAGES;
   const needed = celeriesOf(files);
   if (!needed.current && !withConformance) return { missing: 'no test needs it' };
   const celery = await ensurePython({ log, install: mayInstall, forTests: true });
   if ('missing' in celery) {
     if (isCI) throw new BootstrapError(`with CI=true the interop suite must run: ${celery.missing}`);
     return celery;
+  }
+  if (celery.kind === 'system' && !isCI) {
+    const version = celery.versions.celery ?? '';
+    if (version.localeCompare('5.6', 'en', { numeric: true }) < 0)
+      return { missing: `the tests need Celery 5.6 or later, and this machine has ${version}` };
+    env.CELERIAC_TEST_MAY_LACK_PACKAGES = 'true';
   }
   env.CELERIAC_TEST_PYTHON = inPythonZone(celery.python, 'today');
   if (!needed.older) return celery;

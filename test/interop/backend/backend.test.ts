@@ -1,4 +1,4 @@
-import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { MetaCodec } from '../../../src/backend/meta-codec.ts';
 import type { RedisBackend } from '../../../src/backend/redis/redis-backend.ts';
 import { shouldStore } from '../../../src/backend/should-store.ts';
@@ -7,11 +7,11 @@ import type { ResultRecord } from '../../../src/protocol/result-meta.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testBackend, testConnection, until } from '../../integration/backend/harness.ts';
 import { useRedis } from '../../support/fixture.ts';
+import { findPython } from '../../support/processes.ts';
+import { describeNeeding } from '../../support/python-packages.ts';
 import { Peer } from './peer.ts';
 
-// A Python with celery[redis] 5.6, msgpack and pyyaml.
-const python = process.env['CELERIAC_TEST_PYTHON'] ?? '';
-const withPython = python === '' ? describe.skip : describe;
+const python = findPython() as string;
 
 const server = useRedis();
 
@@ -37,9 +37,8 @@ const wire = (exc_type: string, exc_message: unknown[], exc_module: string | nul
   exc_module,
 });
 
-withPython.each(['json', 'yaml', 'msgpack'])(
-  'a backend shared with Celery, with result_serializer %s (needs CELERIAC_TEST_PYTHON)',
-  (serializer) => {
+for (const [serializer, needed] of [['json'], ['yaml', 'PyYAML'], ['msgpack', 'msgpack']] as const) {
+  describeNeeding(needed, `a backend shared with Celery, with result_serializer ${serializer}`, () => {
     let url: string;
     let peer: Peer;
     let redis: RedisPort;
@@ -204,10 +203,10 @@ withPython.each(['json', 'yaml', 'msgpack'])(
       expect(await backend.fetch('i1')).toMatchObject({ status: 'PROGRESS', result: { done: 1 } });
       expect(shouldStore('PROGRESS', { ignoreResult: true, storeErrorsEvenIfIgnored: false })).toBe(true);
     });
-  },
-);
+  });
+}
 
-withPython('a backend shared with Celery 5.7 with result_compression (needs CELERIAC_TEST_PYTHON)', () => {
+describeNeeding('Celery 5.7', 'a backend shared with Celery 5.7 with result_compression', () => {
   // bzip2 and lzma are read, not written.
   test.each(['gzip', 'bzip2', 'lzma'])(
     "with %s, Celery and celeriac read each other's results and chord header results, and never overwrite a SUCCESS",

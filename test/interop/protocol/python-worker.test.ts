@@ -4,6 +4,7 @@ import { Celeriac, DateTime, Decimal, TaskError, TaskRevokedError, TimeoutError 
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { startPythonWorker, type RunningWorker } from '../../support/processes.ts';
+import { describeNeeding } from '../../support/python-packages.ts';
 
 const server = useRedis();
 let url: string;
@@ -58,11 +59,16 @@ test('a Python failure is thrown as a TaskError with its details and traceback, 
   );
 });
 
-test('a Python worker runs compressed calls, delays calls with a countdown, and revokes expired ones', async () => {
-  for (const compression of ['gzip', 'brotli', 'zstd']) {
-    const result = await app.sendTask<string>('tasks.echo', { args: ['x'.repeat(5000)], compression });
-    expect(await result.get({ timeout: 60 })).toHaveLength(5000);
-  }
+for (const [compression, needed] of [['gzip'], ['brotli', 'brotli'], ['zstd', 'celery[zstd]']] as const) {
+  describeNeeding(needed, `a call that is compressed with ${compression}`, () => {
+    test('runs on a Python worker', async () => {
+      const result = await app.sendTask<string>('tasks.echo', { args: ['x'.repeat(5000)], compression });
+      expect(await result.get({ timeout: 60 })).toHaveLength(5000);
+    });
+  });
+}
+
+test('a Python worker delays calls with a countdown, and revokes expired ones', async () => {
   const start = Date.now();
   await (await app.sendTask('tasks.add', { args: [1, 1], countdown: 1 })).get({ timeout: 60 });
   expect(Date.now() - start).toBeGreaterThan(950);
