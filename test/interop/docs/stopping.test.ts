@@ -1,0 +1,107 @@
+/** The manual's loops stop as it says: the ported one of from-python.md beside its Python original, and those of stopping.md. */
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { writeExamples } from '../../support/examples.ts';
+import { useRedis } from '../../support/fixture.ts';
+import { startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { openShop } from '../../support/shop.ts';
+import { until } from '../../support/until.ts';
+import { usageWarnings } from '../../support/usage-warnings.ts';
+
+const PYTHON_APP = `
+import os
+from celery import Celery
+import export
+app = Celery(broker=os.environ["INTEROP_BROKER"], backend=os.environ["INTEROP_BACKEND"])
+`;
+
+const server = useRedis();
+let folder: string;
+let shop: ReturnType<typeof openShop>;
+let worker: RunningWorker;
+
+beforeAll(() => {
+  ({ folder } = writeExamples((url) => url));
+  writeFileSync(join(folder, 'from-python', 'export_app.py'), PYTHON_APP);
+});
+
+function startExample(broker: string, module: string): Promise<RunningWorker> {
+  // With this grace period, only the handler itself can end a terminated run.
+  const env = { CELERY_BROKER_URL: broker, CELERY_RESULT_BACKEND: broker, CELERIAC_TERMINATE_GRACE: '3600' };
+  return startWorker({ broker }, { app: join(folder, module), env });
+}
+
+/** Sends a loop that outlasts the test. The call's limits replace those of the example. */
+const send = (name: string, softTimeLimit = 3600) =>
+  shop.app.sendTask(name, { args: [1e9], softTimeLimit, timeLimit: 7200 });
+
+async function activeCount(): Promise<number | undefined> {
+  const [active] = Object.values((await shop.app.control.inspect({ limit: 1, timeout: 60 }).active()) ?? {});
+  return active?.length;
+}
+
+async function terminate(name: string): Promise<void> {
+  const result = await send(name);
+  await until('the task runs', async () => (await activeCount()) === 1);
+  await result.revoke({ terminate: true });
+  await until('the task has stopped', async () => (await activeCount()) === 0);
+  await until('the task is revoked', async () => (await result.state()) === 'REVOKED');
+}
+
+describe.each(['Celery', 'celeriac'])('the export of from-python.md, on %s,', (runtime) => {
+  beforeAll(async () => {
+    const broker = server.freshDb();
+    shop = openShop(broker);
+    const python = { app: 'export_app', args: ['-c', '1'], env: { PYTHONPATH: join(folder, 'from-python') } };
+    worker = await (runtime === 'Celery'
+      ? startPythonWorker({ broker }, python)
+      : startExample(broker, 'from-python/export.ts'));
+  });
+
+  const printed = () => worker.output().match(/removing the partial file$|the export has failed: \w+/gmu);
+  const AT_SOFT_LIMIT = ['removing the partial file', 'the export has failed: SoftTimeLimitExceeded'];
+
+  test('cleans up and runs its hook at the soft limit, and stops without either at a terminate', async () => {
+    const result = await send('shop.tasks.export', 3);
+    await expect(result.get({ timeout: 60 })).rejects.toMatchObject({ excType: 'SoftTimeLimitExceeded' });
+    await until('the hook has run', () => printed()?.length === 2);
+    await until('its slot is free', async () => (await activeCount()) === 0);
+    await terminate('shop.tasks.export');
+    await worker.stop();
+    expect(printed()).toEqual(AT_SOFT_LIMIT);
+  });
+});
+
+describe('a loop of stopping.md', () => {
+  beforeAll(async () => {
+    const broker = server.freshDb();
+    shop = openShop(broker);
+    worker = await startExample(broker, 'stopping/rows.ts');
+  });
+
+  test.each(['rows.check', 'rows.copy'])('%s fails at its soft limit, and stops at a terminate', async (name) => {
+    const result = await send(name, 0.5);
+    await expect(result.get({ timeout: 60 })).rejects.toMatchObject({ excType: 'SoftTimeLimitExceeded' });
+    await until('its slot is free', async () => (await activeCount()) === 0);
+    await terminate(name);
+  });
+
+  test('rows.copy pauses, and goes on from its position without a warning', async () => {
+    const { app, jobs, reaches } = shop;
+    const position = async (id: string) =>
+      Number(/"next": (\d+)/u.exec(String(await app.broker.command('GET', `checkpoint:${id}`)))?.[1] ?? 0);
+    const first = await jobs.createJob('rows.copy', { args: [1e9] });
+    await until('the job has saved', async () => (await position(first)) >= 200);
+    await jobs.pauseJob(first);
+    await reaches(first, 'paused');
+    const pausedAt = await position(first);
+
+    const second = await jobs.resumeJob(first);
+    let next = 0;
+    await until('the resumed job has saved', async () => ![0, pausedAt].includes((next = await position(second))));
+    expect(next).toBeGreaterThan(pausedAt);
+    await jobs.cancelJob(second);
+    expect(usageWarnings(worker.output())).toEqual([]);
+  });
+});
