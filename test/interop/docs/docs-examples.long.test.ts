@@ -111,6 +111,7 @@ const PAUSING = `
 import './checkpoints/files.ts';
 import './checkpoints/lines.ts';
 import './lists/invitations.ts';
+import './lists/totals.ts';
 import { app } from './readme/tasks.ts';
 export { app };
 
@@ -129,7 +130,7 @@ app.use(({ job, name, request }, next) => {
 });
 `;
 
-test('the examples with a bad row, several files and a changing list get all rows after a pause, without a warning', async () => {
+test('the examples with a bad row, several files, a changing list and a state get all rows after a pause, without a warning', async () => {
   const [broker, module] = [server.freshDb(), join(folder, 'pausing.ts')];
   writeFileSync(module, PAUSING);
   const files = ['a', 'b'].map((name) => {
@@ -148,6 +149,7 @@ test('the examples with a bad row, several files and a changing list get all row
   await pauseAndResume('lines.import', ['0', 'bad', '2', '3', '4', '5']);
   await pauseAndResume('files.import', files);
   expect(await pauseAndResume('invitations.send')).toEqual([...Array(500).keys()]);
+  expect(await pauseAndResume('orders.sum', [10, 10, 10, 20, 20, 30])).toBe(100);
   await worker.stop();
   expect(
     worker
