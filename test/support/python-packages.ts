@@ -21,7 +21,7 @@ export type PythonPackage = keyof typeof PROBES;
 /** Defines a block of tests, or skips it and prints which package it lacks. */
 export function describeNeeding(needed: PythonPackage | undefined, name: string, define: () => void): void {
   const maySkip = needed !== undefined && process.env['CELERIAC_TEST_MAY_LACK_PACKAGES'] === 'true';
-  if (!maySkip || spawnSync(findPython() as string, ['-c', PROBES[needed]]).status === 0) return describe(name, define);
-  process.stderr.write(`SKIP ${name}: this machine's Python lacks ${needed}\n`);
-  describe.skip(name, define);
+  const isMissing = maySkip && spawnSync(findPython() as string, ['-c', PROBES[needed]]).status !== 0;
+  if (isMissing) process.stderr.write(`SKIP ${name}: this machine's Python lacks ${needed}\n`);
+  (isMissing ? describe.skip : describe)(name, define);
 }

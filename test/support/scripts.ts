@@ -86,6 +86,7 @@ interface Modules {
   'bootstrap/wheel': {
     fileFromWheel: (options: { file: string; requirement: string; folder: string; log: Log }) => Promise<string>;
   };
+  'bootstrap/python': { ensurePython: (options: { log: Log }) => Promise<{ kind: string } | { missing: string }> };
   'bootstrap/apt': { packagesToInstall: (simulation: string) => string[] };
   'bootstrap/pip': { pipWheelIn: (folder: string) => string | undefined };
   'bootstrap/pip-index': {

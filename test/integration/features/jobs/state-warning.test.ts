@@ -76,8 +76,9 @@ describe.each(['list', 'cursor'])('the state of a %s', (kind) => {
     },
     async 'fills a buffer in the original, which is empty at each save'(task) {
       const [state, stored] = [{ buffer: [] as number[] }, [] as number[]];
-      const each = (...[row]: number[]) => state.buffer.push(row!) === 10 && stored.push(...state.buffer.splice(0));
-      await loop(task, each as never, state, { every: 10 });
+      const each = (...[row]: [number, ...unknown[]]) =>
+        state.buffer.push(row) === 10 && stored.push(...state.buffer.splice(0));
+      await loop(task, each, state, { every: 10 });
       return stored.length;
     },
     async 'makes the original unserializable'(task) {
