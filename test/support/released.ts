@@ -38,6 +38,7 @@ export const RELEASES = [
   '36df844',
   'aee8393',
   '07fcdbf',
+  '210d1b5',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
