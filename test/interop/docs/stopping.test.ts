@@ -1,7 +1,8 @@
 /** The manual's loops stop as it says: the ported one of from-python.md beside its Python original, and those of stopping.md. */
-import { beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Pause, TaskRevokedError, type TaskContext } from '../../../src/index.ts';
 import { writeExamples } from '../../support/examples.ts';
 import { useRedis } from '../../support/fixture.ts';
 import { startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
@@ -103,5 +104,53 @@ describe('a loop of stopping.md', () => {
     expect(next).toBeGreaterThan(pausedAt);
     await jobs.cancelJob(second);
     expect(usageWarnings(worker.output())).toEqual([]);
+  });
+});
+
+describe('a catch, as the manual describes it,', () => {
+  beforeEach(() => void (shop = openShop(server.freshDb())));
+
+  const stopped = (task: TaskContext) => until('the task is told to stop', () => task.signal.aborted);
+
+  test('pauses its job even if it swallows Pause', async () => {
+    shop.app.task('swallows', { bind: true, job: true }, async (task) => {
+      await shop.jobs.pauseJob(task.request.id);
+      await until('the job sees its flag', () => task.job.isPauseAsked());
+      await task.pausePoint({ next: 1 }).catch(String);
+    });
+    await shop.start();
+    const result = shop.app.asyncResult(await shop.jobs.createJob('swallows'));
+    await until('the run has ended', async () => ['PAUSED', 'SUCCESS'].includes(await result.state()));
+    expect(await result.state()).toBe('PAUSED');
+  });
+
+  test.each([
+    ['rethrows', 'TypeError'],
+    ['calls throwIfAborted()', 'SoftTimeLimitExceeded'],
+  ])('that %s at a bad row after the soft limit fails with %s', async (how, excType) => {
+    const badRow = shop.app.task('bad-row', { bind: true, softTimeLimit: 0.01 }, async (task) => {
+      try {
+        await stopped(task);
+        throw new TypeError('bad row');
+      } catch (error) {
+        if (how !== 'rethrows') task.throwIfAborted();
+        if (error instanceof Pause || task.signal.aborted) throw error;
+      }
+    });
+    await shop.start();
+    await expect((await badRow.delay()).get({ timeout: 60 })).rejects.toMatchObject({ excType });
+  });
+
+  test('finds a TaskRevokedError as the reason after SIGUSR1', async () => {
+    let reason: unknown;
+    const waits = shop.app.task('waits', { bind: true }, async (task) => {
+      await shop.app.control.revoke(task.request.id, { terminate: true, signal: 'SIGUSR1' });
+      await stopped(task);
+      reason = task.signal.reason;
+    });
+    await shop.start();
+    await waits.delay();
+    await until('the handler has seen its stop', () => reason !== undefined);
+    expect(reason).toBeInstanceOf(TaskRevokedError);
   });
 });
