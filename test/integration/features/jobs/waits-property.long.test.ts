@@ -102,13 +102,13 @@ const effectsIn = (log: string[]): string[] => log.filter((line) => /^(?:does|fa
 const repeatedIn = (log: string[]): string[] =>
   log.filter((line, at) => line.startsWith('stored') && log.includes(line.replace('stored', 'does'), at));
 
-async function open(programs: Part[], args: string[]) {
+async function open(programs: Part[], args: string[], env = {}) {
   const url = server.freshDb();
   const [port, proxy] = [testPort(url), await Proxy.start(url)];
   const app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   const manager = autoClose(new JobManager(app));
   const start = (release = {}) =>
-    startWorker({ broker: proxy.url }, { app: module, args, env: { EFFECTS_URL: url }, ...release });
+    startWorker({ broker: proxy.url }, { app: module, args, env: { ...env, EFFECTS_URL: url }, ...release });
   const logOf = (name: string) => port.command('LRANGE', `did:${name}`, 0, -1) as Promise<string[]>;
   const send = (name: string, program: Part, isInstant: boolean) =>
     manager.createJob('waits.program', { args: [name, program, isInstant] });
@@ -196,7 +196,9 @@ test(
   async () => {
     const random = seededRandom(seed + 100);
     const programs = Array.from({ length: 12 }, (_, n) => randomProgram(random, n, 3, true));
-    const { jobs, logOf, ended, port, start, worker: first } = await open(programs, ['-c', '20']);
+    // Without this setting, a child runs again if a kill falls between its result and its acknowledgment, as in Celery.
+    const env = { CELERY_WORKER_DEDUPLICATE_SUCCESSFUL_TASKS: 'true' };
+    const { jobs, logOf, ended, port, start, worker: first } = await open(programs, ['-c', '20'], env);
     const lines = async () => (await Promise.all(jobs.map(({ name }) => logOf(name)))).flatMap(effectsIn).length;
     const total = jobs.flatMap(({ expected }) => expected.effects).length;
     let worker = first;
