@@ -40,23 +40,56 @@ describe('a backlog of tasks that do nothing', () => {
   /** How often each permit or slot is used. */
   const CYCLES = 16;
 
-  test.each<[string, TaskOptions, { atOnce: number; concurrency: number }]>([
+  interface Width {
+    readonly atOnce: number;
+    readonly concurrency: number;
+  }
+
+  /** Returns the round trips from one use of a permit or slot to the next. */
+  async function roundTrips(options: TaskOptions, { atOnce, concurrency }: Width, body: (n: number) => unknown) {
+    await send(CYCLES * atOnce);
+    const relay = await startLockstep(url);
+    const app = appOf(relay.url);
+    const startRounds: number[] = [];
+    app.task('quick', options, (n: number) => {
+      startRounds.push(relay.rounds.length);
+      return body(n);
+    });
+    await testWorker(app, { concurrency }).start();
+    await until('all to have run', () => startRounds.length === CYCLES * atOnce);
+    const cycles = startRounds.slice(atOnce).map((round, i) => round - (startRounds[i] as number));
+    // The median, because the worker's start and its periodic checks lengthen a few cycles.
+    return cycles.toSorted((a, b) => a - b)[Math.floor(cycles.length / 2)];
+  }
+
+  /**
+   * Returns a task body that ends once `count` tasks have started. Without it, a busy machine puts tasks out of step: a
+   * preempted handler looks CPU-bound to the pool, which then yields before it starts the others.
+   */
+  function endingTogether(count: number): () => Promise<void> {
+    const ends: (() => void)[] = [];
+    return () =>
+      new Promise((resolve) => {
+        if (ends.push(resolve) === count) for (const end of ends.splice(0)) end();
+      });
+  }
+
+  test.each<[string, TaskOptions, Width]>([
     ['a limit of 1', { limits: { concurrency: 1 } }, { atOnce: 1, concurrency: 10 }],
     ['a limit of 1, on a worker with one slot', { limits: { concurrency: 1 } }, { atOnce: 1, concurrency: 1 }],
     ['a limit of 5', { limits: { concurrency: 5 } }, { atOnce: 5, concurrency: 25 }],
     ['keepOrder', { acksLate: true, limits: { concurrency: 1, keepOrder: true } }, { atOnce: 1, concurrency: 10 }],
     ['a rate that is not reached', { limits: { rate: '100000/s' } }, { atOnce: 5, concurrency: 5 }],
-  ])('takes at most three round trips per task under %s', async (_, options, { atOnce, concurrency }) => {
-    await send(CYCLES * atOnce);
-    const relay = await startLockstep(url);
-    const app = appOf(relay.url);
-    const startRounds: number[] = [];
-    app.task('quick', options, (_n: number) => void startRounds.push(relay.rounds.length));
-    await testWorker(app, { concurrency }).start();
-    await until('all to have run', () => startRounds.length === CYCLES * atOnce);
-    const cycles = startRounds.slice(atOnce).map((round, i) => round - (startRounds[i] as number));
-    // The median, because the worker's start and its periodic checks lengthen a few cycles.
-    expect(cycles.toSorted((a, b) => a - b)[Math.floor(cycles.length / 2)]).toBeLessThanOrEqual(3);
+  ])('takes at most three round trips per task under %s, if they end together', async (_, options, width) => {
+    expect(await roundTrips(options, width, endingTogether(width.atOnce))).toBeLessThanOrEqual(3);
+  });
+
+  test('takes at most four round trips per task under a limit of 5, if they are out of step', async () => {
+    const blockOnce = (n: number): void => {
+      if (n === 5) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+    };
+    const width = { atOnce: 5, concurrency: 25 };
+    expect(await roundTrips({ limits: { concurrency: 5 } }, width, blockOnce)).toBeLessThanOrEqual(4);
   });
 });
 
