@@ -293,7 +293,8 @@ describe('a running job that is revoked, and then has only waits left', () => {
       expect(lines.filter((line) => line.includes('waits in step'))).toEqual([]);
     };
     const expectResumable = async (): Promise<void> => {
-      await until('the pause', async () => (await port.command('HEXISTS', STANDARD_KEYS.record(id), 'held_at')) === 1);
+      await until('the pause', async () => (await app.asyncResult(id).state()) === 'PAUSED');
+      expect(await port.command('HEXISTS', STANDARD_KEYS.record(id), 'held_at')).toBe(1);
       expect([(await manager.getJob(id)).status, await child.state()]).toEqual(['paused', 'PENDING']);
       await manager.resumeJob(id);
       await app.control.addConsumer('children');
