@@ -156,8 +156,11 @@ test('each call runs once and gets its result if the old master pauses writes un
     }
     touch('promoted');
     const demote = async (): Promise<void> => {
+      // The old master cannot resync for now, so a subscriber that stayed on it would miss results.
+      await cli(master, 'CONFIG SET masterauth wrong');
       await cli(master, `REPLICAOF ${HOST} ${replica.port}`);
       await cli(master, 'CONFIG REWRITE');
+      await cli(master, 'CLIENT KILL TYPE pubsub');
       await unpause();
     };
     const [sent] = await Promise.all([sendEachKind(client, 'sent in the pause'), demote()]);
