@@ -179,7 +179,7 @@ test.each(['limited', 'late limited'])('a running task gets its permit again, an
 });
 
 test('a job that was acknowledged early fails if Redis has lost its end, and one that still runs does not', async () => {
-  await start();
+  const worker = await start();
   const manager = autoClose(new JobManager(client));
   const statusOf = async ({ id }: AsyncResult): Promise<unknown> => (await manager.getJob(id)).status;
   const running = await send('job', 'slow');
@@ -190,10 +190,9 @@ test('a job that was acknowledged early fails if Redis has lost its end, and one
   const lose = await snapshot(redis);
   held.pass();
   await until('the job to end', async () => (await statusOf(ended)) === 'completed');
-  await until(
-    'its worker to close it',
-    async () => (await redis.command('ZCARD', 'celeriac:jobs:status:running')) === 1,
-  );
+  // A worker that still waits for the reply would write the job's end again after the reconnect.
+  await until('its worker to close it', () => ![...worker.state.active].some(({ id }) => id === ended.id));
+  expect(await redis.command('ZCARD', 'celeriac:jobs:status:running')).toBe(1);
   await lose(proxy);
   await until('the job to fail', async () => (await statusOf(ended)) === 'failed');
   expect(await statusOf(running)).toBe('running');
