@@ -80,7 +80,7 @@ describe('the recorded durations of test files', () => {
   const quick = (STATIC_SECONDS + estimateWallTime(secondsOf('quick'), 3)) / 60;
   /** A fresh clone installs and builds first. */
   const INSTALL_MINUTES = 2;
-  /** The durations are from the machine of `.ci/run`, whose speed varies. It has taken from 35 to 47 minutes for an estimate of about 41. */
+  /** The durations are from the machine of `.ci/run`, whose speed varies. This margin covers a slow run. */
   const SLOWDOWN = 1.2;
 
   /** A sum says nothing if over 2% of the files are missing from it. CONTRIBUTING.md says how to record them. */
