@@ -19,6 +19,12 @@ const untilReply = (server: TestServer, command: string, pattern: RegExp): Promi
 
 const DOWN_AFTER_MS = 5000;
 
+/** The recipe's commands that disconnect clients, as the page prints them. */
+const DISCONNECTS =
+  readFileSync(new URL('../../../docs/run/outages.md', import.meta.url), 'utf8').match(
+    /(?<=^redis-cli -h OLD_HOST )CLIENT KILL .*/gm,
+  ) ?? [];
+
 /** Returns a field of a Sentinel's reply to `SENTINEL MASTER`. */
 const fieldOf = async (sentinel: TestServer, name: string): Promise<number> =>
   Number(new RegExp(`\\n${name}\\s+\\S+\\s+(\\d+)`).exec(await cli(sentinel, 'SENTINEL MASTER main'))?.[1]);
@@ -108,6 +114,10 @@ test('each call runs once and gets its result if the old master pauses writes un
   ];
   await until('these calls to run', () => runs().filter((name) => name.endsWith(' b')).length === calls.length);
 
+  // This client only reads, so no refused write tells it of the failover.
+  const idleClient = openClient();
+  expect(await idleClient.asyncResult('unknown').state()).toBe('PENDING');
+
   const load = { rounds: 0, lastRound: Infinity };
   onCleanup(() => void (load.lastRound = 0));
   const keepSending = async (): Promise<void> => {
@@ -156,11 +166,11 @@ test('each call runs once and gets its result if the old master pauses writes un
     }
     touch('promoted');
     const demote = async (): Promise<void> => {
-      // The old master cannot resync for now, so a subscriber that stayed on it would miss results.
+      // The old master cannot resync for now, so a subscriber or reader that stayed on it would miss results.
       await cli(master, 'CONFIG SET masterauth wrong');
       await cli(master, `REPLICAOF ${HOST} ${replica.port}`);
       await cli(master, 'CONFIG REWRITE');
-      await cli(master, 'CLIENT KILL TYPE pubsub');
+      for (const command of DISCONNECTS) await cli(master, command);
       await unpause();
     };
     const [sent] = await Promise.all([sendEachKind(client, 'sent in the pause'), demote()]);
@@ -172,6 +182,8 @@ test('each call runs once and gets its result if the old master pauses writes un
 
   // A new client sees only the results that the new master has.
   expect(await resultsOf(calls, openClient())).toEqual(calls.map(({ names }) => names));
+  const states = await Promise.all(calls.map(({ id }) => idleClient.asyncResult(id).state()));
+  expect(new Set(states)).toEqual(new Set(['SUCCESS']));
   expect(await worker.stop()).toBe(0);
   expect(runs().toSorted()).toEqual(calls.flatMap(({ names }) => names).toSorted());
   // No message is left that another worker would run again.
