@@ -182,7 +182,8 @@ print(json.dumps([*runs, has_run(send('imports.run'))]))`);
 test('a server streams the progress of a job that fans out, and ends the stream with the job', async () => {
   for (const name of ['orders', 'bulk', 'progress'])
     project.write(`${name}.ts`, block('write/jobs.md', `// ${name}.ts`));
-  // The worker starts only after the first event, so that the stream sees the job from its start.
+  // The worker starts only after the first event and a keep-alive comment, so that the stream sees the job from its
+  // start. The process would not exit if the comments' timer outlived the stream.
   project.write(
     'server.ts',
     `import { once } from 'node:events';
@@ -195,14 +196,21 @@ test('a server streams the progress of a job that fans out, and ends the stream 
      const server = createServer((_request, response) => void streamProgress(id, response));
      await once(server.listen(0, '127.0.0.1'), 'listening');
      const events = await fetch('http://127.0.0.1:' + server.address().port);
-     const worker = await startWorker(app, { concurrency: 2 });
-     console.log(await events.text());
+     console.log(events.headers.get('x-accel-buffering') + '; ' + events.headers.get('cache-control') + '\\n');
+     let worker;
+     for await (const text of events.body.pipeThrough(new TextDecoderStream())) {
+       process.stdout.write(text);
+       if (text.includes(': still here')) worker ??= await startWorker(app, { concurrency: 2 });
+     }
      await worker.stop();
      server.close().closeAllConnections();`,
   );
   const { code, stdout, stderr } = await project.run(process.execPath, ['--import', 'tsx', 'server.ts']);
   expect([code, stderr]).toEqual([0, '']);
-  const events = stdout.trim().split('\n\n');
+  const [headers, ...parts] = stdout.trim().split('\n\n');
+  expect(headers).toBe('no; no-cache, no-transform');
+  expect(parts).toContain(': still here');
+  const events = parts.filter((part) => !part.startsWith(':'));
   expect(events.pop()).toBe('event: end\ndata: null');
   const jobs = events.map((event) => JSON.parse(event.slice('data: '.length)) as Pick<Job, 'status' | 'progress'>);
   expect([jobs[0]?.status, jobs.at(-1)?.status]).toEqual(['pending', 'completed']);
