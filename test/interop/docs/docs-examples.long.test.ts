@@ -93,10 +93,10 @@ test('the examples in the docs run and print what their comments say', async () 
 test('the example with a position of its own saves it before any pause, and causes no warning', async () => {
   const broker = server.freshDb();
   const env = { CELERY_BROKER_URL: broker, CELERY_RESULT_BACKEND: broker };
-  const worker = autoClose(await startWorker({ broker }, { app: join(folder, 'checkpoints', 'count.ts'), env }));
+  const worker = autoClose(await startWorker({ broker }, { app: join(folder, 'ported-handlers', 'lines.ts'), env }));
   const jobs = new JobManager(autoClose(new Celeriac('manager', { brokerUrl: broker, resultBackend: broker })));
-  const id = await jobs.createJob('tasks.count', { args: [1e9] });
-  await until('the job has counted to 200', async () => Number((await jobs.getJob(id)).progress?.current) > 200);
+  const id = await jobs.createJob('lines.import', { args: [Array<string>(200_000).fill('0')] });
+  await until('the job has imported 200 lines', async () => Number((await jobs.getJob(id)).progress?.current) > 200);
   const { data } = JSON.parse(String(await testPort(broker).command('GET', `checkpoint:${id}`))) as {
     data: { next: number };
   };
@@ -109,9 +109,9 @@ test('the example with a position of its own saves it before any pause, and caus
 /** Requests a pause just before the fifth check for one, in the first run of each job. */
 const PAUSING = `
 import './checkpoints/files.ts';
-import './checkpoints/lines.ts';
 import './lists/invitations.ts';
 import './lists/totals.ts';
+import './ported-handlers/lines.ts';
 import { app } from './readme/tasks.ts';
 export { app };
 

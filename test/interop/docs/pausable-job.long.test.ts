@@ -6,7 +6,7 @@ import { delimiter, dirname, join } from 'node:path';
 import { parseEnv, promisify } from 'node:util';
 import { Celeriac } from '../../../src/index.ts';
 import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
-import { findPython, launch, type RunningWorker } from '../../support/processes.ts';
+import { findPython, launch, startWorker as startNodeWorker, type RunningWorker } from '../../support/processes.ts';
 import { freePort } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { usageWarnings } from '../../support/usage-warnings.ts';
@@ -108,3 +108,70 @@ test('a job that is moved as the page says pauses and resumes from Python, and e
   expect(log.match(/(?<=imported row )\d+/gu)?.map(Number)).toEqual([...Array(50).keys()]);
   expect(usageWarnings(log)).toEqual([]);
 }, 300_000);
+
+/** Every seventh row is bad, and row 10 lasts until the file `go` exists or the run is aborted. */
+const CARELESS_ROW = `async (row) => {
+  try {
+    if (row % 7 === 0) throw new TypeError('bad row');
+    if (row === 10) fs.writeFileSync(inProject('held'), '');
+    while (row === 10 && !fs.existsSync(inProject('go'))) await setTimeout(10, null, { signal: task.signal });
+    $1
+    fs.appendFileSync(inProject('rows'), row + ' ');
+  } catch {}
+}),`;
+
+test.each(['a pause', 'the soft limit', 'SIGQUIT', 'SIGKILL'] as const)(
+  "the page's loop, with a bare catch around each row, loses no row to %s",
+  async (stop) => {
+    const [broker, project] = [server.freshDb(), newProject()];
+    const [shop = '', , handler = ''] = blocks;
+    const careless = handler.replace(/async \(row\) => \{\n([^]*?)\n {4}\}\),/u, CARELESS_ROW);
+    expect(careless).not.toBe(handler);
+    const files = {
+      'package.json': '{ "type": "module" }',
+      'shop.py': shop.replaceAll(/redis:\/\/localhost:6379\/\d/gu, broker),
+      'tasks.ts': `import { Celeriac } from 'celeriac';
+        export const app = new Celeriac('shop', { brokerUrl: '${broker}', resultBackend: '${broker}' });`,
+      'moved/import-rows.ts': `import * as fs from 'node:fs';
+        const inProject = (name: string) => new URL('../' + name, import.meta.url);
+        ${careless}`,
+    };
+    mkdirSync(join(project, 'moved'));
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(project, name), text);
+    const manager = async (code: string): Promise<string> => {
+      const options = { cwd: project, env: environment() };
+      const { stdout } = await promisify(execFile)('python', ['-c', `from shop import *\n${code}`], options);
+      return stdout.trim();
+    };
+    const start = async (): Promise<RunningWorker> => {
+      const env = { CELERIAC_LEASE_SECONDS: '3', CELERIAC_RECOVERY_INTERVAL: '0.5' };
+      const app = join(project, 'moved', 'import-rows.ts');
+      return autoClose(await startNodeWorker({ broker }, { app, args: ['-Q', 'node'], env }));
+    };
+
+    const worker = await start();
+    const limit = stop === 'the soft limit' ? 2 : 'None';
+    const id = await manager(`print(import_rows.apply_async([25], soft_time_limit=${limit}).id)`);
+    const result = autoClose(new Celeriac('observer', { brokerUrl: broker, resultBackend: broker })).asyncResult(id);
+    const reaches = (state: string) => until(`the job is ${state}`, async () => (await result.state()) === state);
+    const job = `app.AsyncResult("${id}")`;
+    if (stop === 'the soft limit') await reaches('FAILURE');
+    else await until('row 10 has begun', () => existsSync(join(project, 'held')));
+    if (stop === 'a pause') await manager(`pause(${job})`);
+    if (stop === 'SIGQUIT' || stop === 'SIGKILL') await worker.kill(stop).then(() => worker.ended);
+    writeFileSync(join(project, 'go'), '');
+
+    if (stop === 'a pause') await reaches('PAUSED');
+    if (stop === 'SIGQUIT' || stop === 'SIGKILL') await start();
+    else expect(await manager(`print(resume(${job}, 25).get(timeout=60))`)).toBe('25');
+    // A failed id keeps its failure.
+    await reaches(stop === 'the soft limit' ? 'FAILURE' : 'SUCCESS');
+
+    const rows = readFileSync(join(project, 'rows'), 'utf8').trim().split(' ').map(Number);
+    // Only a crash may repeat rows.
+    expect(stop === 'SIGKILL' ? [...new Set(rows)] : rows).toEqual(
+      [...Array(25).keys()].filter((row) => row % 7 !== 0),
+    );
+  },
+  120_000,
+);

@@ -17,6 +17,9 @@ import export
 app = Celery(broker=os.environ["INTEROP_BROKER"], backend=os.environ["INTEROP_BACKEND"])
 `;
 
+/** Enough to outlast a test, and few enough for a list. */
+const ROWS = 100_000;
+
 const server = useRedis();
 let folder: string;
 let shop: ReturnType<typeof openShop>;
@@ -35,7 +38,7 @@ function startExample(broker: string, module: string): Promise<RunningWorker> {
 
 /** Sends a loop that outlasts the test. The call's limits replace those of the example. */
 const send = (name: string, softTimeLimit = 3600) =>
-  shop.app.sendTask(name, { args: [1e9], softTimeLimit, timeLimit: 7200 });
+  shop.app.sendTask(name, { args: [ROWS], softTimeLimit, timeLimit: 7200 });
 
 async function activeCount(): Promise<number | undefined> {
   const [active] = Object.values((await shop.app.control.inspect({ limit: 1, timeout: 60 }).active()) ?? {});
@@ -89,18 +92,17 @@ describe('a loop of stopping.md', () => {
   });
 
   test('rows.copy pauses, and goes on from its position without a warning', async () => {
-    const { app, jobs, reaches } = shop;
-    const position = async (id: string) =>
-      Number(/"next": (\d+)/u.exec(String(await app.broker.command('GET', `checkpoint:${id}`)))?.[1] ?? 0);
-    const first = await jobs.createJob('rows.copy', { args: [1e9] });
-    await until('the job has saved', async () => (await position(first)) >= 200);
+    const { jobs, reaches } = shop;
+    const position = async (id: string) => (await jobs.getJob(id)).progress?.current ?? 0;
+    const first = await jobs.createJob('rows.copy', { args: [ROWS] });
+    await until('the job has reported', async () => (await position(first)) >= 200);
     await jobs.pauseJob(first);
     await reaches(first, 'paused');
     const pausedAt = await position(first);
 
     const second = await jobs.resumeJob(first);
     let next = 0;
-    await until('the resumed job has saved', async () => ![0, pausedAt].includes((next = await position(second))));
+    await until('the resumed job has reported', async () => ![0, pausedAt].includes((next = await position(second))));
     expect(next).toBeGreaterThan(pausedAt);
     await jobs.cancelJob(second);
     expect(usageWarnings(worker.output())).toEqual([]);
