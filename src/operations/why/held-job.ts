@@ -1,4 +1,4 @@
-/** Explains a job that could go on: its wait has ended, or workers with older code leave it to a newer one. */
+/** Explains a parked job that its time does not hold back: its wait has ended, or it needs newer code, or another job must stop. */
 import type { Found } from '../../broker/places/place.ts';
 import { OBSTACLE_ATTRIBUTE } from '../../client/control/obstacles.ts';
 import { registeredNames } from '../../client/control/registered-names.ts';
@@ -8,7 +8,7 @@ import type { Waits } from '../../protocol/waits.ts';
 import type { Fleet } from '../base/fleet.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 
-export interface VersionHold {
+export interface JobHold {
   readonly summary: string;
   readonly advice: string | null;
   /** True if the queue's workers have all replied, and none has the version. */
@@ -24,8 +24,14 @@ export async function hasEndedWait(ports: OperationsPorts, message: Found, waits
   );
 }
 
+/** Describes a job that waits for the job that it resumes. */
+export function resumeHold({ taskId, taskName }: Found, awaitedId: string): JobHold {
+  const summary = `Task ${taskName}[${taskId}] resumes job ${awaitedId}, and waits for that job to stop.`;
+  return { summary, advice: null, lacksWorker: false };
+}
+
 /** Returns null unless a worker of the queue reports a lower version of the task than the job needs. */
-export async function versionHold(ports: OperationsPorts, fleet: Fleet, message: Found): Promise<VersionHold | null> {
+export async function versionHold(ports: OperationsPorts, fleet: Fleet, message: Found): Promise<JobHold | null> {
   const { queue, taskId, taskName, envelope } = message;
   if (taskId === null || taskName === null) return null;
   const progress = progressOf({ backend: await ports.backend(), config: ports.config }, taskOf(message));

@@ -1,5 +1,5 @@
 /** Replaces the advice to rerun a task if it is a job, for which a rerun is refused. */
-import { FAILURE, PENDING } from '../../protocol/states.ts';
+import { FAILURE } from '../../protocol/states.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { continueJobAdvice } from '../state/advice.ts';
 import { savedWork } from '../state/saved-work.ts';
@@ -10,7 +10,7 @@ import type { Facts } from '../state/task-location.ts';
 export async function jobAdvice(ports: OperationsPorts, facts: Facts): Promise<string | null> {
   const { taskId, place, taskState, state, resumedAs } = facts;
   const isLost = place === 'unknown' && taskState === 'LOST';
-  const hasNoResult = place === 'ended' && taskState === FAILURE && state === PENDING;
+  const hasNoResult = place === 'ended' && taskState === FAILURE && state !== FAILURE;
   if (!(isLost || hasNoResult) || resumedAs !== null || !(await storedState(ports, taskId)).isJob) return null;
   return continueJobAdvice(taskId, { isLost, hasSavedWork: (await savedWork(ports, taskId)) !== null });
 }

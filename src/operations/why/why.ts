@@ -19,7 +19,7 @@ import { ABSENT_STATES, type Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { CONFIRM_AFTER_MS, MAX_MESSAGES } from '../state/survey.ts';
 import { withAwaitedSteps } from './awaited-steps.ts';
-import { hasEndedWait, versionHold, type VersionHold } from './held-job.ts';
+import { hasEndedWait, resumeHold, versionHold, type JobHold } from './held-job.ts';
 import { jobAdvice } from './job-advice.ts';
 import { predecessorsOf } from '../workflow/predecessors.ts';
 import { QueueConsumers } from './queue-consumers.ts';
@@ -66,8 +66,8 @@ async function hasUnsentRerun({ redis, settings }: OperationsPorts, { taskId, pl
 }
 
 class TaskLocator {
-  /** Set by `locate` if workers with older code hold the task back. */
-  hold: VersionHold | null = null;
+  /** Set by `locate` if workers with older code, or the job that it resumes, hold the task back. */
+  hold: JobHold | null = null;
   readonly #ports: OperationsPorts;
   readonly #fleet: Fleet;
   readonly #id: string;
@@ -140,7 +140,10 @@ class TaskLocator {
     // leftover that workers will drop, so report the old id as ended.
     if (stored.resumedAs !== null) return { place: 'ended' };
     const willBeDiscarded = await discardReason(this.#ports, message, stored.state === REVOKED || isInRevoked);
-    return { ...(await this.#waitReason(message, consumers)), consumers, willBeDiscarded };
+    const reason = await this.#waitReason(message, consumers);
+    if (stored.awaitedJob != null && reason.waitsFor?.kind === 'time')
+      this.hold = resumeHold(message, stored.awaitedJob);
+    return { ...reason, consumers, willBeDiscarded };
   }
 
   /** Returns what the message is waiting for, in the order in which an operator would have to remove the causes. */

@@ -35,11 +35,12 @@ export interface StartedJob {
   readonly call?: string;
   /** The job as its start has left it. */
   readonly known?: KnownJob;
+  readonly run?: JobEnding['run'];
 }
 
 /** Copies a job's outcome to the jobs that it resumed, and records the final status of all of them. Never rejects. */
 export async function closeStartedJob(
-  { id, continues, startedAt, call, known }: StartedJob,
+  { id, continues, startedAt, call, known, run }: StartedJob,
   status: JobStatus,
   outcome: Omit<ResultRecord, 'taskId'>,
   { store, backend, logger, signal }: JobClosingPorts,
@@ -53,7 +54,7 @@ export async function closeStartedJob(
       logger.error(`Job ${id}: its outcome could not be stored for ${old}, which it continues`, { error });
     }
   }
-  await untilWritten(() => closeJob(store, id, ending, known), signal).catch((error: unknown) => {
+  await untilWritten(() => closeJob(store, id, { ...ending, run }, known), signal).catch((error: unknown) => {
     logger.error(`Job ${id}: its final state could not be recorded`, { error });
   });
 }

@@ -154,19 +154,22 @@ export interface End {
   readonly completedAt: string;
   /** The call that has ended, if it is known. A success leaves the progress of other calls with the same id. */
   readonly call?: string | undefined;
+  /** The run that has ended, if its own worker records the end: its carrier, and whether it has stored its outcome. */
+  readonly run?: { readonly carrier: string; readonly isStored: boolean } | undefined;
   /** Ends the job only if it still has this carrier. '' stands for a job that has neither started nor paused. */
   readonly ifCarrier?: string | undefined;
 }
 
 export const END = defineScript({
   file: 'features/jobs/store/lua/job-end.lua',
-  call: (keys: JobKeys, change: MetaChange, { status, completedAt, call = UNKNOWN_CALL, ifCarrier }: End) => {
+  call: (keys: JobKeys, change: MetaChange, { status, completedAt, call = UNKNOWN_CALL, run, ifCarrier }: End) => {
     const { id } = change;
     const { checkpointSeconds, metaSeconds, isCheckpointTtlGiven } = keys.settings;
     // A failed job can be resumed for as long as it is kept.
     const isExtended = status === 'failed' && isCheckpointTtlGiven !== true;
     const progressSeconds = isExtended ? Math.max(checkpointSeconds, metaSeconds) : checkpointSeconds;
     const args = [...argumentsOf(change, metaSeconds), status, completedAt, progressSeconds, call];
+    args.push(run?.carrier ?? '', run?.isStored === true ? '1' : '');
     if (ifCarrier !== undefined) args.push(ifCarrier);
     return { keys: [...keysOf(keys, id), keys.checkpoint(id), keys.results(id)], args };
   },

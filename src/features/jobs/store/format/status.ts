@@ -3,6 +3,8 @@
  * show whether the job was paused, resumed or canceled. The table covers all cases:
  *
  *   state                          status
+ *   any, if a run has ended        the recorded end, unless a later call has stored an outcome or PAUSED
+ *     without storing its outcome
  *   SUCCESS, IGNORED               completed
  *   FAILURE, REJECTED              failed
  *   any other                      cancelled if the meta has that status, even if the task still stores states
@@ -12,7 +14,7 @@
  *   none, PENDING, RECEIVED        paused while the pause flag is set; scheduled before its ETA; otherwise pending.
  *                                  Treated as STARTED once a celeriac worker has started the job, because tasks that
  *                                  ignore results store no state
- *   RETRY                          paused while the pause flag is set; otherwise running
+ *   RETRY                          paused while the pause flag is set and no attempt runs; otherwise running
  *   STARTED, PROGRESS, any other   running, unless it has stopped for a pause. If the worker died: paused or pending
  *                                  if the message is requeued, failed if the message was acknowledged early
  *   any of the last three rows     as RETRY while the job waits between two runs
@@ -61,6 +63,8 @@ export interface JobFacts {
   readonly isStarted: boolean;
   /** True between two runs of a job that is suspended, snoozed or about to be retried. */
   readonly isWaiting?: boolean;
+  /** The final status of a job whose outcome was ignored or lost, so that `state` is left over from before its end. */
+  readonly unstoredEnd?: JobStatus | null;
   /**
    * The final status in `celeriac:job:<id>`, or else the status in `job:meta:<id>`. Used when the Celery task state is
    * missing.
@@ -81,6 +85,7 @@ export function statusOf(facts: JobFacts, nowMs: number): JobStatus | null {
   if (!facts.isKnown) return null;
   const isPaused = facts.isFlagged || facts.isShelved || facts.isMarkedPaused;
   if (facts.isStateCorrupt) return metaStatus ?? 'failed';
+  if (facts.unstoredEnd != null) return facts.unstoredEnd;
   if (state === SUCCESS || state === IGNORED) return 'completed';
   if (state === FAILURE || state === REJECTED) return 'failed';
   // A canceled job may run on for a while and store states such as PROGRESS. Report it as canceled regardless; only a
@@ -108,7 +113,8 @@ export function statusOf(facts: JobFacts, nowMs: number): JobStatus | null {
       return facts.etaMs !== null && facts.etaMs > nowMs ? 'scheduled' : 'pending';
     case RETRY:
       if (isResumed) return 'resumed';
-      return isPaused ? 'paused' : 'running';
+      // The next attempt starts before it replaces this state.
+      return isPaused && !(facts.isStarted && facts.lost === null) ? 'paused' : 'running';
     default:
       if (isResumed) return 'resumed';
       if (facts.isWaiting === true && isPaused) return 'paused';

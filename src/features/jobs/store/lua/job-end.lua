@@ -3,8 +3,9 @@
 --
 -- KEYS   1 to 5 as in transition.lua, 6 checkpoint, 7 item results
 -- ARGV   1 to 11 as in transition.lua, 12 status, 13 time of the end, 14 TTL in seconds of the remaining progress,
---        15 the call whose progress a success deletes, 16 optional: the carrier that the job must still have, or '' for a
---        job that has neither started nor paused. There is no index entry for a job that was deleted.
+--        15 the call whose progress a success deletes, 16 the carrier of the run that has ended, or '', 17 '1' if that
+--        run has stored its outcome, 18 optional: the carrier that the job must still have, or '' for a job that has
+--        neither started nor paused. There is no index entry for a job that was deleted.
 -- Reply  'done', or the snapshot
 --- @include "features/jobs/store/lua/transition.lua"
 --- @include "backend/redis/lua/progress-of-call.lua"
@@ -14,9 +15,9 @@
 
 if not is_known then return snapshot() end
 local checkpoint, results, status = KEYS[6], KEYS[7], ARGV[12]
-if ARGV[16] then
+if ARGV[18] then
   local carrier, started_at, held_at = unpack(redis.call('HMGET', RECORD, 'carrier', 'started_at', 'held_at'))
-  if (carrier or started_at or held_at or '') ~= ARGV[16] then return 'done' end
+  if (carrier or started_at or held_at or '') ~= ARGV[18] then return 'done' end
 end
 
 write_meta(SECONDS)
@@ -27,6 +28,9 @@ end
 redis.call('DEL', FLAG)
 -- The job ends even if another program has overwritten its record.
 redis.pcall('HSET', RECORD, 'ended', '1', 'ended_as', status, 'ended_at', ARGV[13])
+-- A run writes its end mark before its outcome. So if Redis has lost the mark, it has lost the outcome too.
+local run = redis.pcall('HMGET', RECORD, 'carrier', 'outcome')
+if run[1] == ARGV[16] and (ARGV[17] ~= '1' or not run[2]) then redis.call('HSET', RECORD, 'unstored', '1') end
 if status ~= 'completed' then index_waits(INDEX, ARGV[5], redis.pcall('HGET', RECORD, 'waiting'), false) end
 redis.pcall('HDEL', RECORD, 'held_at', 'instance', 'worker', 'acks_late', 'succeeding', 'waiting', 'run_at')
 redis.call('EXPIRE', RECORD, SECONDS)

@@ -1,0 +1,112 @@
+/** A job's status while its stored state lags behind: after an end that stored nothing, and at the start of a retry. */
+import { expect, test } from '@jest/globals';
+import { END } from '../../../../src/features/jobs/store/access/transition-scripts.ts';
+import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
+import { deferred } from '../../../../src/util/async/deferred.ts';
+import { testPort } from '../../../support/channel.ts';
+import { onCleanup, useRedis } from '../../../support/fixture.ts';
+import { snapshot } from '../../../support/lost-writes.ts';
+import { calls, Proxy } from '../../../support/proxy.ts';
+import { openShop } from '../../../support/shop.ts';
+import { until } from '../../../support/until.ts';
+
+const server = useRedis();
+
+/** The worker reaches Redis through the proxy, and the client directly. */
+async function open(settings = {}) {
+  const url = server.freshDb();
+  const proxy = await Proxy.start(url);
+  const [redis, gate] = [testPort(url), deferred<undefined>()];
+  const [worker, client] = [openShop(proxy.url, settings), openShop(url, settings)];
+  const start = async (): Promise<void> => {
+    await worker.start();
+    onCleanup(() => gate.resolve(undefined));
+  };
+  const ended = (id: string, status: string) =>
+    until(`the end as ${status}`, async () => (await redis.command('HGET', keys.record(id), 'ended_as')) === status);
+  return { ...client, proxy, redis, gate, ofWorker: worker.app, start, ended };
+}
+
+test.each([
+  ['completed', false],
+  ['failed', false],
+  ['failed', true],
+])('a job is %s if Redis has lost its outcome but has its end (acksLate: %s)', async (status, acksLate) => {
+  const { app, jobs, proxy, redis, gate, ofWorker, start, ended } = await open();
+  ofWorker.task('job', { job: true, acksLate }, async () => {
+    await gate.promise;
+    if (status === 'failed') throw new Error('no');
+  });
+  await start();
+  const result = await app.sendTask('job');
+  await until('the start', async () => (await result.state()) === 'STARTED');
+  const lose = await snapshot(redis);
+  const closing = proxy.hold('command', calls(END));
+  gate.resolve(undefined);
+  await closing;
+  await lose(proxy);
+  await ended(result.id, status);
+  expect(await jobs.getJob(result.id)).toMatchObject({ status, state: 'STARTED' });
+});
+
+test('an error that an earlier call has stored does not hide the end of a call that ignores its result', async () => {
+  const settings = { task_ignore_result: true, task_store_errors_even_if_ignored: true };
+  const { app, jobs, ofWorker, start, ended } = await open(settings);
+  ofWorker.task('job', { job: true }, (fails: boolean) => (fails ? Promise.reject(new Error('no')) : 1));
+  await start();
+  await app.sendTask('job', { args: [true], taskId: 'id' });
+  await ended('id', 'failed');
+  await app.sendTask('job', { args: [false], taskId: 'id' });
+  await ended('id', 'completed');
+  expect(await jobs.getJob('id')).toMatchObject({ status: 'completed', error: null });
+});
+
+test('a new call under the id of a job that has ignored its result is running', async () => {
+  const { app, jobs, gate, ofWorker, start, ended } = await open({ task_ignore_result: true });
+  const again = deferred<undefined>();
+  ofWorker.task('job', { bind: true, job: true }, async (task, fails: boolean) => {
+    await task.progress(1, 2);
+    if (fails) throw new Error('no');
+    again.resolve(undefined);
+    await gate.promise;
+  });
+  await start();
+  await app.sendTask('job', { args: [true], taskId: 'id' });
+  await ended('id', 'failed');
+  expect((await app.why('id')).advice).toContain('resume');
+  await app.sendTask('job', { args: [false], taskId: 'id' });
+  await again.promise;
+  expect((await jobs.getJob('id')).status).toBe('running');
+  gate.resolve(undefined);
+  await ended('id', 'completed');
+  await app.control.revoke('id', { reply: true, limit: 1, timeout: 60 });
+  expect((await jobs.getJob('id')).status).toBe('completed');
+});
+
+test('a job whose next attempt has started is running until it has stopped, so a resume repeats no step', async () => {
+  const { jobs, proxy, gate, ofWorker, start, reaches } = await open();
+  const effects: string[] = [];
+  const storing = deferred<{ pass(): void }>();
+  ofWorker.task('job', { bind: true, job: true }, async (task) => {
+    if (task.request.retries === 0) {
+      await until('the first state', async () => (await jobs.getJob(task.request.id)).state === 'STARTED');
+      storing.resolve(proxy.hold('command', (command) => command.some((word) => word.includes('"STARTED"'))));
+      throw task.retry({ countdown: 0.2 });
+    }
+    await task.step('charge', async () => {
+      effects.push('charge');
+      await gate.promise;
+    });
+    await task.step('mail', () => void effects.push('mail'));
+  });
+  await start();
+  const id = await jobs.createJob('job');
+  const held = await storing.promise;
+  onCleanup(() => proxy.cutAll());
+  expect(await jobs.pauseJob(id)).toMatchObject({ status: 'running', state: 'RETRY' });
+  await jobs.resumeJob(id);
+  held.pass();
+  gate.resolve(undefined);
+  await reaches(id, 'completed');
+  expect(effects).toEqual(['charge', 'mail']);
+});
