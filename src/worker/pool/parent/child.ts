@@ -160,7 +160,7 @@ export class Child {
       signal === 'SIGKILL'
         ? clock.after(KILL_TIMEOUT_MS, () => this.#exited({ exitCode: null, signal }))
         : afterUnlessStalled(clock, SIGNAL_GRACE_MS, () => this.kill('SIGKILL'));
-    if (signal !== 'SIGKILL') this.send({ kind: FRAME.terminate, seq: 0, head: '', body: '' });
+    if (signal !== 'SIGKILL') this.send({ kind: FRAME.terminate, seq: 0, head: signal, body: '' });
     this.#link.kill(signal);
   }
 

@@ -1,0 +1,59 @@
+/** A platform that sends TERM to every process of a prefork worker, with and without REMAP_SIGTERM. */
+import { expect, test } from '@jest/globals';
+import { join } from 'node:path';
+import { useRedis } from '../../support/fixture.ts';
+import { closedGate } from '../../support/gate.ts';
+import { startWorker } from '../../support/processes.ts';
+import { openShop, resultOf } from '../../support/shop.ts';
+import { until } from '../../support/until.ts';
+
+const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'pools.mjs');
+const REMAPPED = { REMAP_SIGTERM: 'SIGQUIT' };
+const server = useRedis();
+
+/** Starts a worker whose only pool process runs the task until its gate opens. */
+async function running(task: string, env: NodeJS.ProcessEnv) {
+  const broker = server.freshDb();
+  const [{ app }, gate] = [openShop(broker), closedGate()];
+  const args = ['-P', 'prefork', '-c', '1', '--without-mingle'];
+  const worker = await startWorker({ broker }, { app: APP, args, env: { CELERIAC_TERMINATE_GRACE: '0', ...env } });
+  const [pid] = (await resultOf(app.sendTask('pools.where'))) as [number];
+  const result = await app.sendTask(task, { args: [gate.path] });
+  await until('the task to start', () => gate.hasBegun());
+  return { app, worker, gate, pid, result };
+}
+
+function isAlive(pid: number): boolean {
+  try {
+    return process.kill(pid, 0);
+  } catch {
+    return false;
+  }
+}
+
+test('with the variable, a pool process ignores TERM, and its task ends within the soft shutdown', async () => {
+  const env = { ...REMAPPED, CELERY_WORKER_SOFT_SHUTDOWN_TIMEOUT: '600' };
+  const { worker, gate, pid, result } = await running('pools.gated', env);
+  process.kill(pid, 'SIGTERM');
+  worker.child.kill('SIGTERM');
+  await until('the shutdown', () => worker.output().includes('Cold shutdown'));
+  gate.open();
+  expect(await worker.ended).toBe(0);
+  expect(await result.state()).toBe('SUCCESS');
+});
+
+test('without the variable, TERM ends a pool process', async () => {
+  const { pid, result } = await running('pools.gated', {});
+  process.kill(pid, 'SIGTERM');
+  await expect(result.get({ timeout: 60 })).rejects.toThrow('SIGTERM');
+});
+
+test.each(['pools.gated', 'pools.compute_gated'])(
+  'with the variable, a terminate still kills the process of %s',
+  async (task) => {
+    const { pid, result } = await running(task, REMAPPED);
+    await result.revoke({ terminate: true });
+    await until('its process to end', () => !isAlive(pid));
+    await until('the revoke', async () => (await result.state()) === 'REVOKED');
+  },
+);
