@@ -66,15 +66,15 @@ export function canvasGraph(signature: AnySignature): Graph {
 export function canvasTree(signature: AnySignature, prefix = ''): TreeNode {
   return nested(() => {
     const given = signature as unknown as Signature;
-    const children: TreeNode[] = [];
+    let children: TreeNode[] = [];
     let label = given.toString();
     if (given instanceof Chain || given instanceof Group) {
       label = given instanceof Chain ? 'chain' : 'group';
-      children.push(...(given as Chain | Group).tasks.map((task) => canvasTree(task)));
+      children = (given as Chain | Group).tasks.map((task) => canvasTree(task));
     } else if (given instanceof Chord) {
       const { tasks, body } = given as Chord;
       label = 'chord';
-      children.push(...tasks.map((task) => canvasTree(task)));
+      children = tasks.map((task) => canvasTree(task));
       if (body !== null) children.push(canvasTree(body, 'body: '));
     }
     for (const [option, name] of [

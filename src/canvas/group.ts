@@ -21,6 +21,7 @@ import {
 } from './signature.ts';
 import type { Stamps } from './stamps.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
+import { append } from '../util/values/append.ts';
 import { listOf } from '../util/values/objects.ts';
 import { findCurrentTask } from '../tasks/context/context.ts';
 
@@ -128,7 +129,8 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
       const inherited = { groupId, chord, rootId: textOrNull(own['root_id']), parentId: textOrNull(own['parent_id']) };
       const tasks = unrolled(this.tasks);
       const results = tasks.map((task, index) => task.freeze({ ...inherited, groupIndex: index }));
-      this.tasks.splice(0, this.tasks.length, ...tasks);
+      this.tasks.length = 0;
+      append(this.tasks, tasks);
       return this.groupResult(id, results);
     });
   }
@@ -312,7 +314,7 @@ function unrolled(tasks: readonly Signature[]): Signature[] {
   const flat: Signature[] = [];
   for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
     const task = next.clone();
-    if (task instanceof Group) stack.push(...(task as Group).tasks);
+    if (task instanceof Group) append(stack, (task as Group).tasks);
     else if (!isEmptyChain(task)) flat.push(task);
   }
   return flat;

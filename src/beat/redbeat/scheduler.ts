@@ -10,6 +10,7 @@
  * it polls every 5 seconds instead of every 300. Changes therefore apply quickly, and after a crash another beat takes
  * over within 30 seconds instead of 25 minutes.
  */
+import { append } from '../../util/values/append.ts';
 import type { CoreApp } from '../../client/app.ts';
 import { RedisReplyError } from '../../errors.ts';
 import { humanDuration } from '../../log/celery-log-lines.ts';
@@ -185,8 +186,8 @@ export class RedBeatScheduler implements Scheduler {
     const wakeAts = [this.#timeAfter(this.maxIntervalSeconds)];
     if (first !== undefined) wakeAts.push(await this.#sendIfDue(first));
     if (!this.#isInterrupted && !lock.isLost)
-      wakeAts.push(...(await allFinished(others.map((found) => this.#sendIfDue(found)))));
-    return Math.min(...wakeAts);
+      append(wakeAts, await allFinished(others.map((found) => this.#sendIfDue(found))));
+    return wakeAts.reduce((earliest, at) => Math.min(earliest, at));
   }
 
   /** Returns false if nothing more may be sent in this tick. */

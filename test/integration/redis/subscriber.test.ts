@@ -94,6 +94,17 @@ test('a reconnecting subscriber restores its subscriptions before it emits ready
   await messages.count(2);
 });
 
+test('a reconnecting subscriber restores more subscriptions than a call can have arguments', async () => {
+  const subscriber = open();
+  const channels = Array.from({ length: 150_000 }, (_, i) => `many${i}`);
+  for (let from = 0; from < channels.length; from += 1000)
+    await subscriber.subscribe(...channels.slice(from, from + 1000));
+  const again = ready(subscriber);
+  await publisher.command('CLIENT', 'KILL', 'TYPE', 'pubsub');
+  await again;
+  expect(await publisher.command('PUBLISH', 'many149999', '1')).toBe(1);
+});
+
 test('a subscription that is requested while disconnected is made after the reconnect', async () => {
   const subscriber = open();
   await subscriber.subscribe('a');

@@ -363,3 +363,10 @@ describe('immutability', () => {
     expect((joined as unknown as Chord).body?.immutable).toBe(false);
   });
 });
+
+test('a group with more members than a call can have arguments is frozen and drawn, also inside another', () => {
+  const members = Array.from({ length: 130_000 }, () => s('t'));
+  const outer = group([s('first'), group(members)]);
+  expect((outer as Group).freeze().results).toHaveLength(130_001);
+  expect(canvasTree(outer).children).toHaveLength(130_001);
+});
