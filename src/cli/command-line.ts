@@ -5,6 +5,7 @@ import { printableLines } from '../log/celery-log-lines.ts';
 import { moduleLoadError } from '../tasks/loader.ts';
 import { flushTelemetry } from '../tasks/tracing/flush.ts';
 import { CommandError, EX_FAILURE, EX_OK } from './base/exit-codes.ts';
+import { nameVariables } from './base/variables.ts';
 import { rethrowUncaught, userStackFrames } from './module-errors.ts';
 import { runAppHandlers } from './process/signalled.ts';
 import { createProgram } from './program.ts';
@@ -35,7 +36,7 @@ function withoutEquals(arg: string): string {
 }
 
 async function fail(error: unknown): Promise<never> {
-  const text = describe(error);
+  const text = nameVariables(describe(error));
   const exitCode = error instanceof CommandError ? error.exitCode : EX_FAILURE;
   const thrown = moduleLoadError(error);
   const locations = thrown === undefined ? '' : userStackFrames(thrown);
