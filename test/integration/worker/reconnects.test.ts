@@ -1,0 +1,155 @@
+/** What a worker does about the commands and the peers that it has missed while it was disconnected. */
+import { beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { randomUUID } from 'node:crypto';
+import { STANDARD_KEYS as keys } from '../../../src/features/jobs/store/format/keys.ts';
+import { ForeignTasks } from '../../../src/worker/peers/foreign-tasks.ts';
+import { TaskDiscovery } from '../../../src/worker/peers/task-discovery.ts';
+import { testPort } from '../../support/channel.ts';
+import { onCleanup, useRedis } from '../../support/fixture.ts';
+import { closedGate } from '../../support/gate.ts';
+import { STAGES_APP } from '../../support/job-stages.ts';
+import { startWorker } from '../../support/processes.ts';
+import { named, Proxy } from '../../support/proxy.ts';
+import { openShop, resultOf } from '../../support/shop.ts';
+import { until } from '../../support/until.ts';
+import { testWorker } from '../../support/worker.ts';
+
+const server = useRedis();
+
+/** Keeps the worker's subscriber from connecting again until `action` has ended. Its other connections stay. */
+async function whileDeaf(proxy: Proxy, url: string, action: () => Promise<unknown>): Promise<void> {
+  const subscribing = proxy.hold('command', named('SUBSCRIBE'));
+  await testPort(url).command('CLIENT', 'KILL', 'TYPE', 'pubsub');
+  const held = await subscribing;
+  await action();
+  held.pass();
+}
+
+describe.each(['async', 'prefork'])('in pool %s, after a reconnect of the subscriber', (pool) => {
+  let url: string;
+  let proxy: Proxy;
+  let shop: ReturnType<typeof openShop>;
+  let output: () => string;
+  beforeAll(async () => {
+    url = server.freshDb();
+    [proxy, shop] = [await Proxy.start(url), openShop(url)];
+    const worker = await startWorker({ broker: proxy.url }, { app: STAGES_APP, args: ['-P', pool, '-c', '1'] });
+    output = () => worker.output();
+  });
+  const redis = (name: string, ...args: (string | number)[]) => shop.app.broker.command(name, ...args);
+
+  /** The job holds at its third row, without a pause point. */
+  async function holdingJob(): Promise<string> {
+    const id = randomUUID();
+    const link = shop.app.signature('follow', { args: [id], immutable: true });
+    await shop.app.sendTask('import', { args: [id, 'hold'], taskId: id, link });
+    await until('the job to hold', () => redis('EXISTS', `visits:${id}`));
+    return id;
+  }
+
+  async function expectTerminated(id: string, name = id): Promise<void> {
+    await until('the job to end', () => redis('HEXISTS', keys.record(id), 'ended'));
+    expect(await shop.jobs.getJob(id)).toMatchObject({ status: 'cancelled', state: 'REVOKED' });
+    expect(await redis('LRANGE', `rows:${name}`, 0, -1)).toEqual(['0', '1']);
+  }
+
+  test('a job that was cancelled meanwhile is terminated', async () => {
+    const id = await holdingJob();
+    await whileDeaf(proxy, url, () => shop.jobs.cancelJob(id));
+    await expectTerminated(id);
+  });
+
+  test('a resumed job that was cancelled by its first id is terminated', async () => {
+    const id = randomUUID();
+    await redis('SET', keys.pause(id), 1);
+    await shop.app.sendTask('import', { args: [id, 'hold'], taskId: id });
+    await until('the pause', async () => String(await redis('GET', keys.meta(id))).includes('paused_at'));
+    const next = await shop.jobs.resumeJob(id);
+    await until('the job to hold', () => redis('EXISTS', `visits:${id}`));
+    await whileDeaf(proxy, url, () => shop.jobs.cancelJob(id));
+    await expectTerminated(next, id);
+    await shop.reaches(id, 'cancelled');
+  });
+
+  test('a job that an older Python manager has paused by a revoke is not terminated', async () => {
+    const id = await holdingJob();
+    await whileDeaf(proxy, url, async () => {
+      await shop.app.control.revoke(id);
+      await redis('SET', keys.legacyMeta(id), JSON.stringify({ paused: true }));
+    });
+    await until('the check', () => output().includes(`[${id}] is revoked, but still runs`));
+    await redis('SET', `go:${id}`, 1);
+    await until('the third row', async () => Number(await redis('LLEN', `rows:${id}`)) >= 3);
+    expect(output()).not.toContain(`Terminating ${id}`);
+  });
+});
+
+test('a plain task whose terminate was missed finishes, with one warning', async () => {
+  const url = server.freshDb();
+  const [proxy, { app }, gate] = [await Proxy.start(url), openShop(url), closedGate()];
+  const worker = await startWorker({ broker: proxy.url });
+  const warnings = () => worker.output().match(/WARN.*is revoked, but still runs/gu) ?? [];
+  const result = await app.sendTask('tasks.gated', { args: [gate.path] });
+  await until('the task to start', () => gate.hasBegun());
+  await whileDeaf(proxy, url, () => result.revoke({ terminate: true }));
+  await until('the warning', () => warnings().length > 0);
+  await whileDeaf(proxy, url, () => Promise.resolve());
+  await until('a reply', async () => (await app.control.ping({ limit: 1 })).length > 0);
+  gate.open();
+  await until('the task to finish', async () => (await result.state()) === 'SUCCESS');
+  expect(warnings()).toHaveLength(1);
+});
+
+test.each(['a wrong password', 'failing credentials'])(
+  'with %s, the subscriber retries often, and logs nothing for each attempt',
+  async (fault) => {
+    const url = server.freshDb();
+    const redis = testPort(url);
+    await redis.command('ACL', 'SETUSER', 'worker', 'reset', 'on', '>right', '~*', '&*', '+@all');
+    onCleanup(() => redis.command('ACL', 'DELUSER', 'worker'));
+    let attempts: number | null = null;
+    const credentials = () => {
+      if (attempts === null) return { username: 'worker', password: 'right' };
+      attempts += 1;
+      if (fault === 'failing credentials') throw new Error(`request ${attempts} has failed`);
+      return { username: 'worker', password: 'wrong' };
+    };
+    const { app, lines, start } = openShop(url, { celeriac_broker_credentials: credentials });
+    await start();
+    await until('a reply', async () => (await openShop(url).app.control.ping({ limit: 1 })).length > 0);
+    const before = lines.length;
+    attempts = 0;
+    await redis.command('CLIENT', 'KILL', 'TYPE', 'pubsub');
+    // With Celery's delays, these attempts would take three minutes.
+    await until('many attempts', () => Number(attempts) >= 13);
+    expect(lines.slice(before).filter((line) => !line.startsWith('DEBUG')).length).toBeLessThanOrEqual(2);
+    attempts = null;
+    await until('a reply', async () => (await app.control.ping({ limit: 1 })).length > 0);
+  },
+);
+
+test("after Redis has restarted empty, a worker that reconnects first leaves a peer's task for that peer", async () => {
+  const url = server.freshDb();
+  const proxy = await Proxy.start(url);
+  const [first, peer] = [openShop(proxy.url), openShop(url)];
+  const graces = jest.spyOn(ForeignTasks.prototype, 'startGrace');
+  const queries = jest.spyOn(TaskDiscovery.prototype, 'discover');
+  onCleanup(() => jest.restoreAllMocks());
+  await first.start();
+  expect(graces.mock.calls).toEqual([[15]]);
+  // This ends the grace period of the start.
+  (graces.mock.contexts[0] as ForeignTasks).startGrace(0);
+  await expect(resultOf(peer.app.sendTask('theirs'))).rejects.toThrow('theirs');
+
+  proxy.refuse(true);
+  await testPort(url).command('FLUSHDB');
+  proxy.refuse(false);
+  await until('the reconnect', () => graces.mock.calls.length === 4);
+  expect(graces.mock.calls.slice(2)).toEqual([[Infinity], [45]]);
+  const before = queries.mock.calls.length;
+  const result = await peer.app.sendTask('theirs');
+  await until('two queries for the task', () => queries.mock.calls.length >= before + 2);
+  peer.app.task('theirs', () => 'done');
+  await testWorker(peer.app, { nodename: 'peer@h' }).start();
+  expect(await result.get({ timeout: 60 })).toBe('done');
+});
