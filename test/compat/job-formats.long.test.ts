@@ -25,3 +25,7 @@ test('the writers of checkpoints of format 13 are read without loss', async () =
 test('the cancelled jobs of format 14 are read without loss', async () => {
   expect(await runCheck('data/cancels.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
 });
+
+test('the ends without an outcome of format 15 are read without loss', async () => {
+  expect(await runCheck('data/ends.mjs')).toMatch(/^([1-9]\d*) of \1 items opened whole$/);
+});
