@@ -367,6 +367,6 @@ describe('immutability', () => {
 test('a group with more members than a call can have arguments is frozen and drawn, also inside another', () => {
   const members = Array.from({ length: 130_000 }, () => s('t'));
   const outer = group([s('first'), group(members)]);
-  expect((outer as Group).freeze().results).toHaveLength(130_001);
+  expect(outer.freeze().results).toHaveLength(130_001);
   expect(canvasTree(outer).children).toHaveLength(130_001);
 });

@@ -6,7 +6,7 @@ import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { onCleanup, useRedis } from '../../../support/fixture.ts';
 import { snapshot } from '../../../support/lost-writes.ts';
-import { calls, Proxy } from '../../../support/proxy.ts';
+import { calls, Proxy, type Held } from '../../../support/proxy.ts';
 import { openShop } from '../../../support/shop.ts';
 import { until } from '../../../support/until.ts';
 
@@ -86,11 +86,11 @@ test('a new call under the id of a job that has ignored its result is running', 
 test('a job whose next attempt has started is running until it has stopped, so a resume repeats no step', async () => {
   const { jobs, proxy, gate, ofWorker, start, reaches } = await open();
   const effects: string[] = [];
-  const storing = deferred<{ pass(): void }>();
+  let storing: Promise<Held> | undefined;
   ofWorker.task('job', { bind: true, job: true }, async (task) => {
     if (task.request.retries === 0) {
       await until('the first state', async () => (await jobs.getJob(task.request.id)).state === 'STARTED');
-      storing.resolve(proxy.hold('command', (command) => command.some((word) => word.includes('"STARTED"'))));
+      storing = proxy.hold('command', (command) => command.some((word) => word.includes('"STARTED"')));
       throw task.retry({ countdown: 0.2 });
     }
     await task.step('charge', async () => {
@@ -101,7 +101,8 @@ test('a job whose next attempt has started is running until it has stopped, so a
   });
   await start();
   const id = await jobs.createJob('job');
-  const held = await storing.promise;
+  await until('the first attempt', () => storing !== undefined);
+  const held = await (storing as Promise<Held>);
   onCleanup(() => proxy.cutAll());
   expect(await jobs.pauseJob(id)).toMatchObject({ status: 'running', state: 'RETRY' });
   await jobs.resumeJob(id);
