@@ -39,6 +39,7 @@ export const RELEASES = [
   'aee8393',
   '07fcdbf',
   '210d1b5',
+  '5f8d5bc',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
