@@ -47,13 +47,13 @@ test('a reference to another variable causes a warning, also if the value is the
 });
 
 test.each([
-  ['CELERY_APP=config.celery:app', 'The variable CELERY_APP sets -A'],
-  ['BROKER_URL=amqp://127.0.0.1:1/', 'broker_url (BROKER_URL): amqp:// is not supported'],
-  ['RESULT_BACKEND=rpc://', 'The variable RESULT_BACKEND sets --result-backend'],
-  ['CONFIG_MODULE=shop.settings', 'The variable CONFIG_MODULE sets --config'],
-])("the error for Python's %s names the variable", async (line, named) => {
+  ['CELERY_APP=config.celery:app', ['status'], 'The variable CELERY_APP sets -A'],
+  ['BROKER_URL=amqp://127.0.0.1:1/', ['status'], 'broker_url (BROKER_URL): amqp:// is not supported'],
+  ['RESULT_BACKEND=rpc://', ['result', 'id'], 'result_backend (RESULT_BACKEND)'],
+  ['CONFIG_MODULE=shop.settings', ['status'], 'The variable CONFIG_MODULE sets --config'],
+])("the error for Python's %s names the variable", async (line, command, named) => {
   writeFileSync(join(folder, 'python.env'), `${line}\n`);
-  const args = [main, '--env-file', 'python.env', 'status'];
+  const args = [main, '--env-file', 'python.env', ...command];
   const url = `redis+socket://${join(folder, 'none.sock')}`;
   const env = { ...process.env, CELERY_BROKER_URL: url, CELERY_RESULT_BACKEND: url };
   await expect(promisify(execFile)(process.execPath, args, { cwd: folder, env })).rejects.toMatchObject({
