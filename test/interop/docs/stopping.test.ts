@@ -1,7 +1,9 @@
 /** The manual's loops stop as it says: the ported one of from-python.md beside its Python original, and those of stopping.md. */
 import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { execFile, type ExecFileException } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { Pause, TaskRevokedError, type TaskContext } from '../../../src/index.ts';
 import { writeExamples } from '../../support/examples.ts';
 import { useRedis } from '../../support/fixture.ts';
@@ -141,6 +143,28 @@ describe('a catch, as the manual describes it,', () => {
     });
     await shop.start();
     await expect((await badRow.delay()).get({ timeout: 60 })).rejects.toMatchObject({ excType });
+  });
+
+  test("that rethrows a killed program's error runs only that row again, if the step has retries", async () => {
+    const programs = ['true', 'exit 1', 'kill -TERM $$', 'true', 'true'];
+    const finished: number[] = [];
+    const runRow = async (row: number) => {
+      try {
+        await promisify(execFile)('sh', ['-c', String(programs.shift())]);
+        finished.push(row);
+      } catch (error) {
+        if ((error as ExecFileException).signal) throw error;
+      }
+    };
+    const rows = shop.app.task('rows', { bind: true, job: true }, async (task) => {
+      await task.step('rows', () => task.processWithCheckpoints([0, 1, 2, 3], runRow), {
+        maxRetries: 3,
+        retryBackoff: true,
+      });
+    });
+    await shop.start();
+    await (await rows.delay()).get({ timeout: 60 });
+    expect({ finished, programs }).toEqual({ finished: [0, 2, 3], programs: [] });
   });
 
   test('finds a TaskRevokedError as the reason after SIGUSR1', async () => {
