@@ -1,10 +1,9 @@
 /** The manual's loops stop as it says: the ported one of from-python.md beside its Python original, and those of stopping.md. */
 import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import { execFile, type ExecFileException } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { Pause, TaskRevokedError, type TaskContext } from '../../../src/index.ts';
+import { tempFolder } from '../../support/cleanup.ts';
 import { writeExamples } from '../../support/examples.ts';
 import { useRedis } from '../../support/fixture.ts';
 import { startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
@@ -111,6 +110,71 @@ describe('a loop of stopping.md', () => {
   });
 });
 
+/** Stands for `./convert`. The first run for `dies`, `handles` or `waits` writes its process id, and waits for a signal. */
+const CONVERT = `#!/usr/bin/env node
+const fs = require('node:fs');
+const file = process.argv[2];
+fs.appendFileSync('runs', file + ' ');
+if (file === 'bad') process.exit(1);
+if (file === 'crashes') process.kill(process.pid, 'SIGKILL');
+if (file === 'handles') process.on('SIGTERM', () => process.exit(20));
+if (['dies', 'handles', 'waits'].includes(file) && !fs.existsSync(file)) {
+  fs.writeFileSync('pid', String(process.pid));
+  fs.renameSync('pid', file);
+  setTimeout(() => {}, 60_000);
+}
+`;
+
+describe('convert.ts of stopping.md', () => {
+  let broker: string;
+  let project: string;
+
+  beforeEach(async () => {
+    project = tempFolder();
+    writeFileSync(join(project, 'convert'), CONVERT, { mode: 0o755 });
+    const module = `process.chdir(${JSON.stringify(project)});\nexport * from './convert.ts';\nexport { app } from './tasks.ts';`;
+    writeFileSync(join(folder, 'stopping', 'in-project.ts'), module);
+    broker = server.freshDb();
+    shop = openShop(broker);
+    worker = await startExample(broker, 'stopping/in-project.ts');
+  });
+
+  const convert = (file: string) => shop.app.sendTask('files.convert', { args: [['first', 'bad', file, 'last']] });
+  const runs = () => readFileSync(join(project, 'runs'), 'utf8').trim();
+
+  async function programOf(file: string): Promise<number> {
+    await until('the program runs', () => existsSync(join(project, file)));
+    return Number(readFileSync(join(project, file), 'utf8'));
+  }
+
+  test.each([
+    ['dies of', 'dies'],
+    ['handles', 'handles'],
+  ])('converts a good row whose program %s TERM', async (_how, file) => {
+    const result = await convert(file);
+    process.kill(await programOf(file), 'SIGTERM');
+    expect(await result.get({ timeout: 60 })).toEqual(['bad']);
+    expect(runs()).toBe(`first bad bad ${file} ${file} last`);
+    expect(usageWarnings(worker.output())).toEqual([]);
+  });
+
+  test('skips a row whose program always crashes, and goes on', async () => {
+    const result = await convert('crashes');
+    expect(await result.get({ timeout: 60 })).toEqual(['bad', 'crashes']);
+    expect(runs()).toBe('first bad bad crashes crashes last');
+  });
+
+  test('leaves the row that a cold shutdown interrupts to the next worker', async () => {
+    const result = await convert('waits');
+    await programOf('waits');
+    await worker.kill('SIGQUIT');
+    await worker.ended;
+    worker = await startExample(broker, 'stopping/in-project.ts');
+    expect(await result.get({ timeout: 60 })).toEqual(['bad']);
+    expect(runs()).toBe('first bad bad waits waits last');
+  });
+});
+
 describe('a catch, as the manual describes it,', () => {
   beforeEach(() => void (shop = openShop(server.freshDb())));
 
@@ -145,26 +209,36 @@ describe('a catch, as the manual describes it,', () => {
     await expect((await badRow.delay()).get({ timeout: 60 })).rejects.toMatchObject({ excType });
   });
 
-  test("that rethrows a killed program's error runs only that row again, if the step has retries", async () => {
-    const programs = ['true', 'exit 1', 'kill -TERM $$', 'true', 'true'];
-    const finished: number[] = [];
-    const runRow = async (row: number) => {
-      try {
-        await promisify(execFile)('sh', ['-c', String(programs.shift())]);
-        finished.push(row);
-      } catch (error) {
-        if ((error as ExecFileException).signal) throw error;
-      }
-    };
-    const rows = shop.app.task('rows', { bind: true, job: true }, async (task) => {
-      await task.step('rows', () => task.processWithCheckpoints([0, 1, 2, 3], runRow), {
-        maxRetries: 3,
-        retryBackoff: true,
-      });
+  test.each([
+    ['keeps its good row if it first rethrows a stop', true, 'done'],
+    ['loses its good row if it swallows a stop', false, 'bad'],
+  ])('that marks a row of a query as bad %s', async (_what, rethrows, status) => {
+    const table = [0, 1, 2].map((id) => ({ id, status: 'new' }));
+    let isFirstRun = true;
+    const name = `query-${status}`;
+    shop.app.task(name, { bind: true, job: true }, async (task) => {
+      const importRow = async (row: (typeof table)[number]) => {
+        try {
+          if (row.id === 1 && isFirstRun) {
+            isFirstRun = false;
+            await shop.jobs.pauseJob(task.request.id);
+            await until('the job sees its flag', () => task.job.isPauseAsked());
+            await task.pausePoint();
+          }
+          row.status = 'done';
+        } catch (error) {
+          if (rethrows && (error instanceof Pause || task.signal.aborted)) throw error;
+          row.status = 'bad';
+        }
+      };
+      const newRows = table.filter((row) => row.status === 'new');
+      await task.step('import', () => task.processWithCheckpoints(newRows, importRow));
     });
     await shop.start();
-    await (await rows.delay()).get({ timeout: 60 });
-    expect({ finished, programs }).toEqual({ finished: [0, 2, 3], programs: [] });
+    const id = await shop.jobs.createJob(name);
+    await shop.reaches(id, 'paused');
+    await shop.reaches(await shop.jobs.resumeJob(id), 'completed');
+    expect(table.map((row) => row.status)).toEqual(['done', status, 'done']);
   });
 
   test('finds a TaskRevokedError as the reason after SIGUSR1', async () => {
