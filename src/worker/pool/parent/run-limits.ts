@@ -55,7 +55,7 @@ export class RunLimits {
    * finished, it could use up the machine's memory.
    */
   memoryExceeded(run: Run, mebibytes: number): void {
-    run.forcedOutcome = outOfMemory(run.request, `${Math.ceil(mebibytes)} MiB`);
+    run.forcedOutcome ??= outOfMemory(run.request, `${Math.ceil(mebibytes)} MiB`);
     run.child?.kill('SIGKILL');
   }
 

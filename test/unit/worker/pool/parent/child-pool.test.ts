@@ -121,6 +121,21 @@ test('a child that ignores SIGTERM is killed, and its slot is restored', async (
   expect(pool.capacity).toBe(1);
 });
 
+test.each<[string, (rig: Rig, child: FakeChild) => void]>([
+  ['returns', (_, child) => child.returns(child.runs[0])],
+  ['reaches its hard time limit', ({ clock }) => clock.advance(1000)],
+  ['exceeds its memory limit', (_, child) => child.say(FRAME.outOfMemory, '500')],
+])('a task that %s while a terminate kills its child is revoked', async (_, meanwhile) => {
+  const rig = await started();
+  const { request, ended } = rig.run({ timeLimit: 1 });
+  const [child] = rig.made as [FakeChild];
+  child.isDeaf = true;
+  rig.pool.terminate(request, 'SIGTERM');
+  meanwhile(rig, child);
+  child.exit(SIGKILL);
+  expect(await ended).toEqual({ kind: 'revoked', reason: 'terminated', signum: 15 });
+});
+
 test('the pool waits at most one second for a child that survives SIGKILL', async () => {
   const { made, clock, run } = await started({ spares: 0 });
   const { ended } = run({ timeLimit: 1 });
