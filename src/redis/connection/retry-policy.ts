@@ -77,7 +77,7 @@ export class RetryPolicy {
    *
    * @param isRedirect - true if `error` is a cluster's redirect, which is followed even without `retryOnLoss`
    */
-  next(error: Error | null, isRedirect: boolean): Retry | null {
+  next(error: Error | null, isRedirect: boolean, isCluster = false): Retry | null {
     if ((isBusy(error) || error instanceof SlotNotServedError) && !this.isBusyForTooLong()) {
       // The server is reachable but cannot serve us yet, so check again soon, without counting a failed attempt. If the
       // reason is that no Redis Cluster node serves our keys' hash slot, switch to the next configured URL, which may
@@ -91,7 +91,8 @@ export class RetryPolicy {
     // As in Celery, fail over to the next server immediately, and back off only after all servers have been tried.
     const round = Math.ceil(this.#attempt / this.#servers.length);
     const isRoundDone = this.#attempt % this.#servers.length === 0;
-    return { delayMs: isRoundDone ? backoffMs(this.#options.backoff, round) : 0, isCounted: true };
+    const own = isCluster || this.#servers.length === 1 ? this.#options.singleServerBackoff : null;
+    return { delayMs: isRoundDone ? backoffMs(own ?? this.#options.backoff, round) : 0, isCounted: true };
   }
 
   #shouldGiveUp(error: Error | null, isRedirect: boolean): boolean {

@@ -2,14 +2,17 @@
 import { beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { STANDARD_KEYS as keys } from '../../../src/features/jobs/store/format/keys.ts';
+import { RetryPolicy, type Retry } from '../../../src/redis/connection/retry-policy.ts';
 import { ForeignTasks } from '../../../src/worker/peers/foreign-tasks.ts';
 import { TaskDiscovery } from '../../../src/worker/peers/task-discovery.ts';
 import { testPort } from '../../support/channel.ts';
+import { TestCluster } from '../../support/cluster.ts';
 import { onCleanup, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { STAGES_APP } from '../../support/job-stages.ts';
 import { startWorker } from '../../support/processes.ts';
 import { named, Proxy } from '../../support/proxy.ts';
+import { ask, startSentinel, startServer } from '../../support/redis.ts';
 import { openShop, resultOf } from '../../support/shop.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
@@ -127,6 +130,52 @@ test.each(['a wrong password', 'failing credentials'])(
     await until('a reply', async () => (await app.control.ping({ limit: 1 })).length > 0);
   },
 );
+
+const HASH_TAG = { global_keyprefix: '{celery}:' };
+const independent = async () => (await Promise.all([startServer([]), startServer([])])).map(({ url }) => url);
+
+/** Each returns the URLs of the broker, and those of its servers with data. */
+const BROKERS: Record<string, () => Promise<[broker: string[], servers: string[], options: object]>> = {
+  'independent servers': () => independent().then((urls) => [urls, urls, {}]),
+  'independent servers with a hash tag': () => independent().then((urls) => [urls, urls, HASH_TAG]),
+  'nodes of a cluster': async () => {
+    const urls = (await TestCluster.start(2, 0)).nodes.map(({ url }) => url);
+    return [urls, urls, HASH_TAG];
+  },
+  Sentinels: async () => {
+    const { port, url } = await startServer([]);
+    const sentinels = await Promise.all([1, 2].map(() => startSentinel([`sentinel monitor main 127.0.0.1 ${port} 2`])));
+    return [sentinels.map((each) => `sentinel://127.0.0.1:${each.port}/0`), [url], { master_name: 'main' }];
+  },
+};
+
+// With delays of its own, the subscriber could settle on another independent server than the worker's other connections.
+test.each([
+  ['independent servers', 2000],
+  ['independent servers with a hash tag', 2000],
+  ['nodes of a cluster', 100],
+  ['Sentinels', 100],
+])('with URLs of two %s, the subscriber backs off in steps of %i ms', async (kind, stepMs) => {
+  const [urls, servers, options] = await BROKERS[kind]();
+  let isFailing = false;
+  const { app, start } = openShop(urls.join(';'), {
+    resultBackend: undefined,
+    broker_transport_options: options,
+    celeriac_broker_credentials: () =>
+      isFailing ? Promise.reject(new Error('no token')) : { username: 'default', password: 'any' },
+  });
+  await start();
+  await until('a reply', async () => (await app.control.ping({ limit: 1 })).length > 0);
+  const retries = jest.spyOn(RetryPolicy.prototype, 'next');
+  onCleanup(() => (isFailing = false));
+  onCleanup(() => jest.restoreAllMocks());
+  isFailing = true;
+  for (const url of servers) await ask(Number(new URL(url).port), '127.0.0.1', [['CLIENT', 'KILL', 'TYPE', 'pubsub']]);
+  // The first delay is only jitter, of up to 50 ms. To the next one, the jitter adds up to a quarter.
+  const step = () => retries.mock.results.map(({ value }) => (value as Retry).delayMs).find((ms) => ms > 50);
+  await until('the second delay', step);
+  expect(Math.floor(Number(step()) / stepMs)).toBe(1);
+});
 
 test("after Redis has restarted empty, a worker that reconnects first leaves a peer's task for that peer", async () => {
   const url = server.freshDb();
