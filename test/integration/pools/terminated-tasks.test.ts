@@ -15,6 +15,12 @@ const TASKS = ['terminate', 'cancel'].flatMap((stop) =>
 );
 const server = useRedis();
 
+interface Run {
+  id: string;
+  pid: string;
+  notes: () => string[];
+}
+
 /** Starts a worker, sends each task at the head of a chain, and stops it once its program runs. */
 async function stopAll(tasks: readonly string[], env: NodeJS.ProcessEnv) {
   const [broker, folder] = [server.freshDb(), tempFolder()];
@@ -28,7 +34,7 @@ async function stopAll(tasks: readonly string[], env: NodeJS.ProcessEnv) {
       env: { CELERIAC_TERMINATE_GRACE: '0', CELERY_WORKER_PROC_ALIVE_TIMEOUT: '60', ...env },
     },
   );
-  const stop = async (task: string) => {
+  const stop = async (task: string): Promise<Run> => {
     const [id, file] = [randomUUID(), join(folder, task)];
     const lines = () => readFileSync(file, 'utf8').split('\n').filter(Boolean);
     writeFileSync(file, '');
@@ -67,7 +73,7 @@ describe.each([
 
   test.each(TASKS)('%s is revoked, ends its chain and leaves no program', async (task) => {
     const { app, jobs, worker, runs } = stopped;
-    const { id, pid, notes } = runs[TASKS.indexOf(task)];
+    const { id, pid, notes } = runs[TASKS.indexOf(task)] as Run;
     await until('the program to end', () => !isRunning(pid));
     // After the shutdown, nothing can follow.
     await worker.stop();
@@ -81,5 +87,5 @@ describe.each([
 test('with REMAP_SIGTERM, a program that ignores TERM is killed, even if the worker shuts down first', async () => {
   const { worker, runs } = await stopAll(['terminate.stubborn'], { REMAP_SIGTERM: 'SIGQUIT' });
   expect(await worker.stop()).toBe(0);
-  await until('the program to end', () => !isRunning(runs[0].pid));
+  await until('the program to end', () => !isRunning((runs[0] as Run).pid));
 });

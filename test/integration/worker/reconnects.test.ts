@@ -135,7 +135,7 @@ const HASH_TAG = { global_keyprefix: '{celery}:' };
 const independent = async () => (await Promise.all([startServer([]), startServer([])])).map(({ url }) => url);
 
 /** Each returns the URLs of the broker, and those of its servers with data. */
-const BROKERS: Record<string, () => Promise<[broker: string[], servers: string[], options: object]>> = {
+const BROKERS = {
   'independent servers': () => independent().then((urls) => [urls, urls, {}]),
   'independent servers with a hash tag': () => independent().then((urls) => [urls, urls, HASH_TAG]),
   'nodes of a cluster': async () => {
@@ -147,10 +147,10 @@ const BROKERS: Record<string, () => Promise<[broker: string[], servers: string[]
     const sentinels = await Promise.all([1, 2].map(() => startSentinel([`sentinel monitor main 127.0.0.1 ${port} 2`])));
     return [sentinels.map((each) => `sentinel://127.0.0.1:${each.port}/0`), [url], { master_name: 'main' }];
   },
-};
+} satisfies Record<string, () => Promise<[broker: string[], servers: string[], options: object]>>;
 
 // With delays of its own, the subscriber could settle on another independent server than the worker's other connections.
-test.each([
+test.each<[keyof typeof BROKERS, number]>([
   ['independent servers', 2000],
   ['independent servers with a hash tag', 2000],
   ['nodes of a cluster', 100],
