@@ -9,8 +9,6 @@ import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import mysql from 'mysql2/promise';
-import pg from 'pg';
 import { isRoot } from './apt.mjs';
 import { programFromConda } from './conda.mjs';
 import { programFromDebian } from './debian.mjs';
@@ -59,6 +57,8 @@ const POSTGRESQL = {
   tlsArgs: (certFile, keyFile) => ['--ssl=on', `--ssl_cert_file=${certFile}`, `--ssl_key_file=${keyFile}`],
   url: (port, database = 'postgres') => `postgresql://${LOGIN}@127.0.0.1:${port}/${database}`,
   async ask(url, statement) {
+    // The drivers load late, because a script that imports this file may have yet to install them.
+    const { default: pg } = await import('pg');
     const client = new pg.Client(url);
     await client.connect();
     await client.query(statement).finally(() => client.end());
@@ -99,6 +99,7 @@ const MARIADB = {
   tlsArgs: (certFile, keyFile) => [`--ssl-cert=${certFile}`, `--ssl-key=${keyFile}`],
   url: (port, database = '') => `mysql://${LOGIN}@127.0.0.1:${port}/${database}`,
   async ask(url, statement) {
+    const { default: mysql } = await import('mysql2/promise');
     const connection = await mysql.createConnection(url);
     await connection.query(statement).finally(() => connection.end());
   },

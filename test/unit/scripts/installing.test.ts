@@ -1,7 +1,7 @@
 import { afterAll, describe, expect, test } from '@jest/globals';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { script } from '../../support/scripts.ts';
 
 const { isInstalled, npmProblem } = await script('bootstrap/node-modules');
@@ -13,6 +13,22 @@ const { run, which } = await script('bootstrap/run');
 
 const folder = mkdtempSync(join(tmpdir(), 'celeriac-installing-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+test.each(['bootstrap', 'conformance', 'images', 'servers', 'test'])(
+  'scripts/%s loads on a clean checkout, before it installs the packages',
+  (name) => {
+    const files = new Set([join(import.meta.dirname, '..', '..', '..', 'scripts', name, 'main.mjs')]);
+    const packages = [];
+    for (const file of files) {
+      for (const [, from = ''] of readFileSync(file, 'utf8').matchAll(/^import [^']*'([^']+)';$/gmu)) {
+        if (from.startsWith('.')) files.add(join(dirname(file), from));
+        else if (!from.startsWith('node:')) packages.push(from);
+      }
+    }
+    expect(files.size).toBeGreaterThan(1);
+    expect(packages).toEqual([]);
+  },
+);
 
 describe('npm ci', () => {
   const wanted = {
