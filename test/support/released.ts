@@ -40,6 +40,7 @@ export const RELEASES = [
   '07fcdbf',
   '210d1b5',
   '5f8d5bc',
+  '3c9c303',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
