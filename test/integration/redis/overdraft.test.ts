@@ -1,5 +1,5 @@
 /** Commands, transactions and pipelines pass `maxmemory` only if the worker's messages free as much as they add. */
-import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { Credit } from '../../../src/redis/memory/credit.ts';
 import { withOverdraft } from '../../../src/redis/memory/overdraft.ts';
@@ -10,21 +10,21 @@ import { startServer } from '../../support/redis.ts';
 const value = Buffer.alloc(300_000, 0xff);
 let redis: RedisPort;
 
-beforeAll(async () => {
-  redis = testPort((await startServer()).url);
-});
 beforeEach(async () => {
-  await redis.command('CONFIG', 'SET', 'maxmemory', 0);
-  await redis.command('FLUSHALL');
+  redis = testPort((await startServer()).url);
   await redis.command('SET', 'other', 'kept');
   await redis.command('CONFIG', 'SET', 'maxmemory', 1);
 });
 
 /** Returns the connection of a worker whose running tasks have messages of this size. */
-function portOf(unfinishedBytes: number): RedisPort {
+async function portOf(unfinishedBytes: number): Promise<RedisPort> {
   const credit = new Credit();
   credit.open(() => unfinishedBytes);
-  return withOverdraft(redis, { credit, kind: 'state' });
+  const port = withOverdraft(redis, { credit, kind: 'state' });
+  // The usage at the first refusal becomes the ceiling. It must not include the query buffer of a large write, because
+  // Redis can free that at any moment, and `value` would then fit. So the server is new, and the first write is small.
+  await port.command('SET', 'first', 'small');
+  return port;
 }
 
 const commands = [
@@ -40,13 +40,13 @@ describe.each<[kind: string, write: (port: RedisPort) => Promise<unknown>, accep
   ['a pipeline', (port) => port.pipeline(commands), ['OK', 'kept', 0], [refusal, 'kept', 0]],
 ])('%s on a full Redis', (_kind, write, accepted, refused) => {
   test('is applied and gets its usual reply if the credit covers it', async () => {
-    expect(await write(portOf(value.length))).toEqual(accepted);
+    expect(await write(await portOf(value.length))).toEqual(accepted);
     expect(value.equals((await redis.commandBuffers('GET', 'key')) as Buffer)).toBe(true);
     expect(await redis.command('TTL', 'key')).toBeGreaterThan(0);
   });
 
   test('is refused if it adds more than the credit', async () => {
-    expect(await write(portOf(0)).catch((error: unknown) => error)).toEqual(refused);
+    expect(await write(await portOf(0)).catch((error: unknown) => error)).toEqual(refused);
     expect(await redis.command('EXISTS', 'key')).toBe(0);
   });
 });
