@@ -118,6 +118,8 @@ fs.appendFileSync('runs', file + ' ');
 if (file === 'bad') process.exit(1);
 if (file === 'crashes') process.kill(process.pid, 'SIGKILL');
 if (file === 'handles') process.on('SIGTERM', () => process.exit(20));
+if (file === 'hangs') process.on('SIGTERM', () => setTimeout(() => process.exit(0), 100));
+if (file === 'hangs') setTimeout(() => {}, 60_000);
 if (['dies', 'handles', 'waits'].includes(file) && !fs.existsSync(file)) {
   fs.writeFileSync('pid', String(process.pid));
   fs.renameSync('pid', file);
@@ -162,6 +164,16 @@ describe('convert.ts of stopping.md', () => {
     const result = await convert('crashes');
     expect(await result.get({ timeout: 60 })).toEqual(['bad', 'crashes']);
     expect(runs()).toBe('first bad bad crashes crashes last');
+  });
+
+  test('skips a row whose program reaches its timeout, even if it would survive TERM and exit with 0', async () => {
+    const read = (name: string) => readFileSync(join(folder, 'stopping', name), 'utf8');
+    writeFileSync(join(folder, 'stopping', 'short.ts'), read('convert.ts').replace('60_000', '1000'));
+    writeFileSync(join(folder, 'stopping', 'in-project.ts'), read('in-project.ts').replace('convert.ts', 'short.ts'));
+    await worker.stop();
+    worker = await startExample(broker, 'stopping/in-project.ts');
+    const result = await shop.app.sendTask('files.convert', { args: [['hangs']] });
+    expect(await result.get({ timeout: 60 })).toEqual(['hangs']);
   });
 
   test('leaves the row that a cold shutdown interrupts to the next worker', async () => {
