@@ -1,11 +1,14 @@
 import { afterEach, expect, test } from '@jest/globals';
+import { once } from 'node:events';
 import type { BatchHandler } from '../../../../src/features/batches/call.ts';
 import { OpenBatches } from '../../../../src/features/batches/open-batches.ts';
 import { Celeriac, findCurrentTask, type BatchOptions } from '../../../../src/index.ts';
 import { abortRun, plainRevoke } from '../../../../src/tasks/context/abort-run.ts';
+import { RunController } from '../../../../src/tasks/context/run-controller.ts';
 import { createRequest } from '../../../../src/tasks/outcome/request.ts';
 import { runTask } from '../../../../src/testing/index.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
+import { bench } from '../../tasks/runtime.ts';
 
 let stopping = new AbortController();
 afterEach(() => {
@@ -110,6 +113,23 @@ test("the handler's signal aborts with the last member's, and each member fails 
   b.abort(new Error('too slow'));
   gate.resolve(null);
   expect(await results).toEqual(['Error: revoked', 'Error: too slow']);
+});
+
+test("a listener of the handler's signal does not run as the member that was aborted last", async () => {
+  const members = [new RunController(), new RunController()];
+  const seen: unknown[] = [];
+  const add = pairs(async (_, { signal }) => {
+    signal.addEventListener('abort', () => seen.push(findCurrentTask()?.request.id));
+    await once(signal, 'abort');
+  });
+  const results = Promise.all(members.map((member, i) => add(i, member)));
+  for (const [i, member] of members.entries()) {
+    member.context = bench(() => undefined, {}, { id: `member ${i}` }).context;
+    member.signal.addEventListener('abort', () => seen.push(findCurrentTask()?.request.id));
+    member.abort();
+  }
+  await results;
+  expect(seen).toEqual(['member 0', undefined, 'member 1']);
 });
 
 test('without a worker, a call is a batch of one that does not wait, and its handler has no current task', async () => {
