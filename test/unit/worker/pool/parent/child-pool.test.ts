@@ -136,6 +136,18 @@ test.each<[string, (rig: Rig, child: FakeChild) => void]>([
   expect(await ended).toEqual({ kind: 'revoked', reason: 'terminated', signum: 15 });
 });
 
+test.each(['prefork', 'threads'] as const)(
+  'in %s, a terminated task whose child dies within the grace period is revoked, not lost',
+  async (name) => {
+    const { made, run } = await started({ name, slots: 2 });
+    const [terminated, neighbour] = [run(), run()];
+    terminated.request.signum = 15;
+    made[0]?.exit({ exitCode: 1, signal: null });
+    expect(await terminated.ended).toEqual({ kind: 'revoked', reason: 'terminated', signum: 15 });
+    expect(await neighbour.ended).toMatchObject({ kind: 'lost' });
+  },
+);
+
 test('the pool waits at most one second for a child that survives SIGKILL', async () => {
   const { made, clock, run } = await started({ spares: 0 });
   const { ended } = run({ timeLimit: 1 });
