@@ -1,17 +1,18 @@
-/** How a terminate and a cancel end each kind of handler in the pool prefork, and the program that it has started. */
-import { beforeAll, describe, expect, test } from '@jest/globals';
+/** How a terminate and a cancel end each kind of handler, and the program that it has started. */
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { chain } from '../../../src/index.ts';
 import { tempFolder, useRedis } from '../../support/fixture.ts';
-import { startWorker } from '../../support/processes.ts';
+import { closedGate } from '../../support/gate.ts';
+import { startWorker, type RunningWorker } from '../../support/processes.ts';
 import { openShop } from '../../support/shop.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'terminated.mjs');
 const TASKS = ['terminate', 'cancel'].flatMap((stop) =>
-  ['awaits', 'computes', 'blocks'].map((how) => `${stop}.${how}`),
+  ['awaits', 'computes', 'blocks', 'feeds', 'feeds-and-blocks'].map((how) => `${stop}.${how}`),
 );
 const server = useRedis();
 
@@ -19,9 +20,13 @@ interface Run {
   id: string;
   pid: string;
   notes: () => string[];
+  /** What the app's TERM handler has noted in the task's process. */
+  appNotes: () => string[];
 }
 
-/** Starts a worker, sends each task at the head of a chain, and stops it once its program runs. */
+const linesOf = (file: string) => readFileSync(file, 'utf8').split('\n').filter(Boolean);
+
+/** Starts a prefork worker, sends each task at the head of a chain, and stops it once its program runs. */
 async function stopAll(tasks: readonly string[], env: NodeJS.ProcessEnv) {
   const [broker, folder] = [server.freshDb(), tempFolder()];
   const shop = openShop(broker);
@@ -36,25 +41,29 @@ async function stopAll(tasks: readonly string[], env: NodeJS.ProcessEnv) {
   );
   const stop = async (task: string): Promise<Run> => {
     const [id, file] = [randomUUID(), join(folder, task)];
-    const lines = () => readFileSync(file, 'utf8').split('\n').filter(Boolean);
-    writeFileSync(file, '');
+    const lines = () => linesOf(file);
+    for (const each of [file, `${file}.app`]) writeFileSync(each, '');
     // No worker consumes the queue of the chain's second task.
     const next = app.signature('next').set({ queue: id });
     await chain(app.signature(task, { args: [file] }).set({ taskId: id }), next).applyAsync();
     await until(`the program of ${task}`, () => lines().length > 0);
     await (task.startsWith('cancel') ? jobs.cancelJob(id) : app.control.revoke(id, { terminate: true }));
     await until(`the end of ${task}`, () => app.asyncResult(id).ready());
-    return { id, pid: String(lines()[0]), notes: () => lines().slice(1) };
+    return { id, pid: String(lines()[0]), notes: () => lines().slice(1), appNotes: () => linesOf(`${file}.app`) };
   };
   return { ...shop, worker, runs: await Promise.all(tasks.map(stop)) };
 }
 
-/** An orphan stays a zombie where process 1 does not reap it, as in some containers. */
+/**
+ * An orphan stays a zombie where process 1 does not reap it, as in some containers. Without /proc, every process that
+ * exists counts as running.
+ */
 function isRunning(pid: string): boolean {
   try {
+    process.kill(Number(pid), 0);
     return !readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ');
-  } catch {
-    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ESRCH';
   }
 }
 
@@ -73,14 +82,20 @@ describe.each([
 
   test.each(TASKS)('%s is revoked, ends its chain and leaves no program', async (task) => {
     const { app, jobs, worker, runs } = stopped;
-    const { id, pid, notes } = runs[TASKS.indexOf(task)] as Run;
+    const { id, pid, notes, appNotes } = runs[TASKS.indexOf(task)] as Run;
     await until('the program to end', () => !isRunning(pid));
     // After the shutdown, nothing can follow.
     await worker.stop();
     expect(await app.asyncResult(id).state()).toBe('REVOKED');
     expect(await app.broker.command('LLEN', id)).toBe(0);
     if (task.startsWith('cancel')) expect((await jobs.getJob(id)).status).toBe('cancelled');
-    if (remap !== '') expect(notes()).toEqual(['term', 'cleaned']);
+    if (task.includes('feeds')) expect(notes()).toEqual([]);
+    if (remap === '') return;
+    // A process that outlives TERM has two more seconds, in which a handler can see its program end.
+    const mayGoOn = handler === 'stays' && task.endsWith('awaits');
+    if (!task.includes('feeds')) expect(mayGoOn ? notes().slice(0, 2) : notes()).toEqual(['term', 'cleaned']);
+    // A blocked process cannot run the app's handler.
+    expect(appNotes()).toEqual(handler !== 'none' && /\.(?:awaits|feeds)$/u.test(task) ? ['handled'] : []);
   });
 });
 
@@ -88,4 +103,71 @@ test('with REMAP_SIGTERM, a program that ignores TERM is killed, even if the wor
   const { worker, runs } = await stopAll(['terminate.stubborn'], { REMAP_SIGTERM: 'SIGQUIT' });
   expect(await worker.stop()).toBe(0);
   await until('the program to end', () => !isRunning((runs[0] as Run).pid));
+});
+
+/** The handlers that leave an error uncaught at an abort, and that error. */
+const UNTIDY = [
+  ['untidy.progress', 'TaskRevokedError'],
+  ['untidy.spawn', 'AbortError'],
+  ['untidy.listener', 'RangeError'],
+];
+
+describe.each(['async', 'solo', 'prefork', 'threads'])('in the pool %s, an uncaught error', (pool) => {
+  const sharesProcess = pool === 'async' || pool === 'solo';
+  let shop: ReturnType<typeof openShop>;
+  let worker: RunningWorker;
+
+  beforeEach(async () => {
+    const broker = server.freshDb();
+    shop = openShop(broker);
+    const args = ['-P', pool, '-c', pool === 'solo' ? '1' : '2', '--without-mingle'];
+    // With this grace period, only the error can end a pool process.
+    worker = await startWorker({ broker }, { app: APP, args, env: { CELERIAC_TERMINATE_GRACE: '3600' } });
+  });
+
+  /** Sends a task that waits at a gate. No worker consumes the queues of its callback and errback. */
+  async function send(task: string, options: object = {}) {
+    const [id, gate] = [randomUUID(), closedGate()];
+    const [link, linkError] = ['next', 'errback'].map((name) =>
+      shop.app.signature(name).set({ queue: `${id}.${name}` }),
+    );
+    const result = await shop.app.sendTask(task, { args: [gate.path], taskId: id, link, linkError, ...options });
+    const sent = (name: string) => shop.app.broker.command('LLEN', `${id}.${name}`);
+    return { id, gate, result, sent };
+  }
+
+  /** Runs the task beside another, and lets both end once `stop` has caused the error. The other task must succeed. */
+  async function besideAnother(task: string, error: string, options: object, stop: (id: string) => unknown) {
+    const other = await send('gated');
+    await until('the other task to start', () => other.gate.hasBegun());
+    // The pool solo has only one slot.
+    if (pool === 'solo') other.gate.open();
+    const run = await send(task, options);
+    await until('the task to start', () => run.gate.hasBegun());
+    await stop(run.id);
+    const logged = new RegExp(`(?:Uncaught exception|Unhandled rejection).*\\n${error}`, 'u');
+    await until('the error', () => logged.test(worker.output()));
+    if (sharesProcess) expect(worker.output()).toContain(`left behind by task ${task}[${run.id}]`);
+    for (const { gate } of [run, other]) gate.open();
+    // A terminate stores REVOKED at once, so only the state after the shutdown is final.
+    expect(await worker.stop()).toBe(0);
+    expect(await other.result.state()).toBe('SUCCESS');
+    return run;
+  }
+
+  test.each(UNTIDY)('at the cancel of %s leaves it cancelled, and spares another task', async (task, error) => {
+    const { id, result, sent } = await besideAnother(task, error, {}, (running) => shop.jobs.cancelJob(running));
+    expect(await result.state()).toBe('REVOKED');
+    expect((await shop.jobs.getJob(id)).status).toBe('cancelled');
+    expect([await sent('next'), await sent('errback')]).toEqual([0, 0]);
+  });
+
+  if (pool === 'async')
+    test.each([
+      ['untidy.spawn', 'softTimeLimit', 'AbortError', 'SUCCESS'],
+      ['untidy.listener', 'timeLimit', 'RangeError', 'FAILURE'],
+    ])('of %s at its %s spares another task', async (task, limit, error, state) => {
+      const { result } = await besideAnother(task, error, { [limit]: 0.1 }, () => undefined);
+      expect(await result.state()).toBe(state);
+    });
 });
