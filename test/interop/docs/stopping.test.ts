@@ -1,6 +1,6 @@
 /** The manual's loops stop as it says: the ported one of from-python.md beside its Python original, and those of stopping.md. */
 import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Pause, TaskRevokedError, type TaskContext } from '../../../src/index.ts';
 import { tempFolder } from '../../support/cleanup.ts';
@@ -174,6 +174,25 @@ describe('convert.ts of stopping.md', () => {
     worker = await startExample(broker, 'stopping/in-project.ts');
     const result = await shop.app.sendTask('files.convert', { args: [['hangs']] });
     expect(await result.get({ timeout: 60 })).toEqual(['hangs']);
+  });
+
+  test.each<[string, (path: string) => void]>([
+    ['is missing', (path) => rmSync(path)],
+    ['is not executable', (path) => chmodSync(path, 0o644)],
+    ['is a script whose command is missing', (path) => writeFileSync(path, '#!/bin/sh\nexec ./missing "$1"\n')],
+    ['is a script whose command cannot run', (path) => writeFileSync(path, '#!/bin/sh\nexec /dev/null "$1"\n')],
+  ])('fails if its program %s, and skips no good row after a resume', async (_how, damage) => {
+    const { jobs, reaches } = shop;
+    const program = join(project, 'convert');
+    damage(program);
+    const id = await jobs.createJob('files.convert', { args: [['first', 'bad', 'last']] });
+    expect(await reaches(id, 'failed', 'completed')).toBe('failed');
+
+    writeFileSync(program, CONVERT);
+    chmodSync(program, 0o755);
+    const resumed = shop.app.asyncResult(await jobs.resumeJob(id));
+    expect(await resumed.get({ timeout: 60 })).toEqual(['bad']);
+    expect(runs()).toBe('first bad bad last');
   });
 
   test('leaves the row that a cold shutdown interrupts to the next worker', async () => {
