@@ -38,7 +38,7 @@ function rowOf(member: ts.TypeElement): string {
   const meaning = ts.getTextOfJSDocComment(comment?.comment);
   if (meaning === undefined) throw new Error(`the task option ${option} has no comment`);
   const given = comment?.tags?.find((tag) => tag.tagName.text === 'defaultValue')?.comment;
-  const text = meaning.replace(/\((\w+\/([\w-]+)\.md)\)/g, '([$2](../$1))');
+  const text = meaning.replace(/\((\w+\/([\w-]+)\.md(?:#[\w-]+)?)\)/g, '([$2](../$1))');
   return `| \`${option}\` | ${defaultText(ts.getTextOfJSDocComment(given))} | ${cell(text)} |`;
 }
 

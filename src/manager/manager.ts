@@ -325,7 +325,8 @@ export class JobManager {
   }
 
   /**
-   * Deletes all stored data of a finished job.
+   * Deletes a finished job. Its children stay until they expire, and so do its arguments in the history and among the
+   * failures.
    *
    * @throws JobNotFoundError if the job does not exist.
    * @throws JobConflictError if the job has not finished.
