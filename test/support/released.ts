@@ -41,6 +41,7 @@ export const RELEASES = [
   '210d1b5',
   '5f8d5bc',
   '3c9c303',
+  '6c929cf',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
