@@ -13,8 +13,11 @@ import { endLeases } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'small-heap.mjs');
-/** 8 MB of JSON, which need far more than the heap. */
-const ROWS = Array.from({ length: 500_000 }, () => ({ a: [], b: {} }));
+/**
+ * 4 MB of JSON, which need far more than the heap once they are decoded. A longer text would leave too little room for
+ * the copies that make a dead letter, and could cause a further death.
+ */
+const ROWS = Array.from({ length: 1_000_000 }, () => ({}));
 /** Makes a message large enough to be suspected of a crash. */
 const PADDING = 'x'.repeat(100_000);
 
