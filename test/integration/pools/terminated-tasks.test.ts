@@ -93,7 +93,8 @@ describe.each([
     if (remap === '') return;
     // A process that outlives TERM has two more seconds, in which a handler can see its program end.
     const mayGoOn = handler === 'stays' && task.endsWith('awaits');
-    if (!task.includes('feeds')) expect(mayGoOn ? notes().slice(0, 2) : notes()).toEqual(['term', 'cleaned']);
+    const fixedNotes = notes().filter((note) => !(mayGoOn && note === 'went on'));
+    if (!task.includes('feeds')) expect(fixedNotes).toEqual(['term', 'cleaned']);
     // A blocked process cannot run the app's handler.
     expect(appNotes()).toEqual(handler !== 'none' && /\.(?:awaits|feeds)$/u.test(task) ? ['handled'] : []);
   });
