@@ -1,6 +1,8 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
+import fc from 'fast-check';
 import celery, { createClient, createWorker } from '../../../src/celery-node/celery-node.ts';
 import { settingsOf } from '../../../src/celery-node/conf.ts';
+import { parseRedisTarget } from '../../../src/redis/address/url.ts';
 
 const URL = 'redis://localhost:1/0';
 const conf = (fields: object = {}) => ({
@@ -69,6 +71,33 @@ describe('conf', () => {
   ])('options of ioredis: %s', (_, fields, settings) => {
     const common = { brokerUrl: URL, resultBackend: 'redis://localhost:1/1', taskDefaultQueue: 'q' };
     expect(settingsOf(conf(fields))).toEqual({ ...common, ...settings });
+  });
+
+  test.each<[url: string, server: object]>([
+    ['redis://cache:1/2', { address: { host: 'cache', port: 1 } }],
+    ['redis://', { address: { host: 'localhost', port: 6379 } }],
+    ['redis:///2', { address: { host: 'localhost', port: 6379 } }],
+    ['redis+socket:///run/redis.sock', { socketPath: '/run/redis.sock' }],
+  ])('every user name and password of printable ASCII is added to %s unchanged', (url, server) => {
+    // Random characters seldom form an escape.
+    const escape = fc.stringMatching(/^%[\dA-Fa-f]{2}$/u);
+    const text = fc.string({ unit: fc.oneof(fc.stringMatching(/^[ -~]$/u), escape), minLength: 1 });
+    fc.assert(
+      fc.property(fc.option(text), text, (username, password) => {
+        const options = { username, password };
+        const { brokerUrl, resultBackend } = settingsOf(
+          conf({
+            CELERY_BROKER: url,
+            CELERY_BROKER_OPTIONS: options,
+            CELERY_BACKEND: url,
+            CELERY_BACKEND_OPTIONS: options,
+          }),
+        );
+        for (const written of [brokerUrl, resultBackend])
+          expect(parseRedisTarget(written as string).servers).toMatchObject([{ ...server, ...options }]);
+      }),
+      { seed: 146, numRuns: 500 },
+    );
   });
 
   test.each<[fields: object, message: string]>([
