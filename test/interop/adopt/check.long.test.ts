@@ -8,7 +8,9 @@ import { releasedCheckout, whyNotReleased } from '../../support/released.ts';
 
 const UNCHANGED = { code: 0, stdout: 'The Python app has not changed.\n', stderr: '' };
 const RELEASE = 'a1af68a';
-const withRelease = (await whyNotReleased(RELEASE)) === undefined ? test : test.skip;
+/** 1.4.5, whose report has no advice on `-c`. */
+const BEFORE_ADVICE = '6c929cf';
+const withRelease = (await whyNotReleased(RELEASE, BEFORE_ADVICE)) === undefined ? test : test.skip;
 
 let project: Project;
 
@@ -138,6 +140,23 @@ describe('migrated tasks', () => {
     },
   );
 });
+
+withRelease(
+  'a folder that 1.4.5 adopted passes --check, and the next adopt only adds the advice on -c to its report',
+  async () => {
+    project = new Project();
+    writeApp('app.conf.worker_concurrency = 1\n@app.task\ndef resize(path): pass');
+    const released = join(await releasedCheckout(BEFORE_ADVICE), 'dist', 'cli', 'main.js');
+    expect(await adopt(['--task', 'shop.resize'], {}, released)).toMatchObject({ code: 0 });
+    expect(await adopt(['--check'])).toEqual(UNCHANGED);
+
+    expect((await adopt()).stdout.match(/^written .*|\S+\.new/gmu)).toEqual(['written worker/adopt-report.md']);
+    const report = project.read('worker/adopt-report.md');
+    expect(report).toContain('The default is 100 tasks at once');
+    expect(report).toContain('To keep `worker_concurrency`, start the worker with `-c`');
+    expect(await adopt(['--check'])).toEqual(UNCHANGED);
+  },
+);
 
 test("adopt --check ignores reordered or random values in Python's settings, but fails if task_routes patterns change order", async () => {
   project = new Project();
