@@ -1,13 +1,17 @@
 /** The samples that need more than Redis, as the documents print them: with a real NestJS, and with PostgreSQL. */
-import { beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import pg from 'pg';
 import ts from 'typescript';
-import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
 import { freePort } from '../../support/redis.ts';
 import { keptLog, script } from '../../support/scripts.ts';
+import { openShop } from '../../support/shop.ts';
+import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const packages = join(root, 'test', 'fixtures', 'samples');
@@ -21,7 +25,7 @@ beforeAll(async () => {
   mkdirSync(join(folder, 'node_modules'));
   const link = (name: string, to: string): void => symlinkSync(to, join(folder, 'node_modules', name), 'dir');
   link('celeriac', root);
-  for (const name of ['postgres', '@types']) link(name, join(root, 'node_modules', name));
+  for (const name of ['pg', 'postgres', '@types']) link(name, join(root, 'node_modules', name));
   link('@nestjs', join(packages, 'node_modules', '@nestjs'));
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   writeFileSync(
@@ -134,3 +138,81 @@ const EVENTS = `
   console.log(JSON.stringify(seen));
   await worker.stop();
   await Promise.all([oldest.sql.end(), newest.sql.end()]);`;
+
+describe("the manual's listeners for a pool of pg", () => {
+  const page = readFileSync(join(root, 'docs', 'run', 'pools.md'), 'utf8');
+  const [, listeners = ''] = /`(pool\.on\('error'[^`]*)`/u.exec(page) ?? [];
+  let database: string;
+  let admin: pg.Client;
+
+  beforeAll(async () => {
+    const { startDatabase } = await script('bootstrap/databases');
+    const server = autoClose(await startDatabase('postgresql', { port: await freePort(), log: keptLog() }));
+    database = await server.create('shop');
+    admin = new pg.Client(database);
+    await admin.connect();
+    onCleanup(() => admin.end());
+  }, 600_000);
+
+  /** Ends the pool's connection while it is in `state`, and a task that does not use it is running. */
+  async function endConnection(state: string, line: string) {
+    const app = join(folder, 'pooled.js');
+    writeFileSync(app, pooledTasks(line));
+    const broker = redis.freshDb();
+    const worker = await startWorker({ broker }, { app, env: { URL: broker, DATABASE_URL: database } });
+    const shop = openShop(broker);
+    const send = (name: string) => shop.app.sendTask(name);
+    const beside = await send('beside');
+    const transaction = state === 'idle' ? undefined : await send('transaction');
+    await until('the task beside it runs', () => worker.output().includes('beside has started'));
+    const end = 'SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = $1 AND state = $2';
+    await until(`a connection is ${state}`, async () => (await admin.query(end, [broker, state])).rowCount === 1);
+    return { worker, send, beside, transaction };
+  }
+
+  describe.each(['idle', 'idle in transaction'])('when PostgreSQL ends a connection that is %s,', (state) => {
+    test('let a task beside it succeed, and the next task connect again', async () => {
+      const { worker, send, beside, transaction } = await endConnection(state, listeners);
+      expect(await beside.get({ timeout: 60 })).toBe('done');
+      await transaction?.get({ timeout: 60, propagate: false });
+      expect(await transaction?.state()).toBe(state === 'idle' ? undefined : 'FAILURE');
+      expect(await (await send('select')).get({ timeout: 60 })).toBe(1);
+      expect(worker.output()).toContain('logged: terminating connection');
+      expect(await worker.stop()).toBe(0);
+    });
+
+    test('are needed, because the worker ends otherwise', async () => {
+      const { worker } = await endConnection(state, state === 'idle' ? '' : "pool.on('error', log)");
+      expect(await worker.ended).not.toBe(0);
+      expect(worker.output()).toContain('terminating connection');
+    });
+  });
+});
+
+/** The pool's connection is opened outside a task. Both waiting tasks go on when it has ended. */
+const pooledTasks = (listeners: string): string => `
+  import pg from 'pg';
+  import { app } from './tasks.js';
+  export { app };
+  const log = (error) => console.error('logged:', error.message);
+  const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, application_name: process.env.URL, idleTimeoutMillis: 0 });
+  ${listeners};
+  const first = await pool.connect();
+  const ended = new Promise((resolve) => first.once('end', resolve));
+  first.release();
+  app.task('beside', async () => {
+    console.error('beside has started');
+    await ended;
+    return 'done';
+  });
+  app.task('transaction', async () => {
+    const client = await pool.connect();
+    try {
+      await client.query('BEGIN');
+      await ended;
+      await client.query('COMMIT');
+    } finally {
+      client.release();
+    }
+  });
+  app.task('select', async () => (await pool.query('SELECT 1 AS one')).rows[0].one);`;
