@@ -9,8 +9,8 @@ import { inCache, inRoot } from '../bootstrap/paths.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { projectRoot, workers } from './places.mjs';
 
-/** The release that the current code is compared with: 1.4.4. */
-export const RELEASE = '7a1970a2';
+/** The release that the current code is compared with: 1.4.5. */
+export const RELEASE = '76d5d5b4';
 export const releaseRoot = inCache('bench', RELEASE);
 
 const SOURCES = ['src', 'scripts', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
