@@ -42,6 +42,7 @@ export const RELEASES = [
   '5f8d5bc',
   '3c9c303',
   '6c929cf',
+  'e0f87f7',
 ] as const;
 
 /** The releases that this run checks: all before a release, and otherwise the last two. */
