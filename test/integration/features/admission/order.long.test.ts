@@ -119,9 +119,11 @@ describe('keepOrder tasks start in order', () => {
   });
 
   test('if one worker is slow to ask the limit for permission to start, and plain tasks do not wait for that worker', async () => {
-    await start(proxy.url);
     const asked = proxy.hold('command', calls(ADMIT));
+    // The slow worker has free slots, so its blocking pop could take the plain task.
+    const popping = proxy.hold('command', popsFrom('celery'));
     await send('change', '1');
+    const starting = start(proxy.url);
     const late = await asked;
     await start();
     const second = await send('change', '2');
@@ -134,7 +136,8 @@ describe('keepOrder tasks start in order', () => {
       expect.objectContaining({ kind: 'limit', reason: 'unsorted' }),
     ]);
     late.pass();
-    await untilStarts(3);
+    (await popping).pass();
+    await Promise.all([starting, untilStarts(3)]);
     expect(starts).toEqual(['plain', '1', '2']);
   });
 
