@@ -10,7 +10,7 @@ import { run } from '../bootstrap/run.mjs';
 import { projectRoot, workers } from './places.mjs';
 
 /** The release that the current code is compared with: 1.4.5. */
-export const RELEASE = '76d5d5b4';
+export const RELEASE = 'f9f2159b';
 export const releaseRoot = inCache('bench', RELEASE);
 
 const SOURCES = ['src', 'scripts', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
