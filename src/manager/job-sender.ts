@@ -41,7 +41,7 @@ export class JobSender {
     const mark = { name: `${id}:${createdMs}`, number: 1 };
     const sending = send(mark).then(async () => {
       try {
-        await this.#store.setRecord(id, { isSent: '1' });
+        await this.#store.setRecord(id, { isSent: true });
       } catch (error) {
         this.#app.logger.warn(`Job ${id} was sent, but could not be marked as sent`, { error });
         return;
@@ -79,6 +79,6 @@ export class JobSender {
     const eta = record.etaMs === null ? null : new Date(record.etaMs);
     await this.send(id, meta, (mark) => sendAgain(this.#app, id, withSendMark(message, mark), { eta }));
     const [resumed] = await continuedJobs(store, id, message.headers, ownerOf(stored));
-    if (resumed !== undefined) await store.setRecord(resumed, { isResumeSent: '1' });
+    if (resumed !== undefined) await store.setRecord(resumed, { isResumeSent: true });
   }
 }

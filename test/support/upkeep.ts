@@ -15,8 +15,8 @@ export async function checkTwice(app: Celeriac, hours: number): Promise<void> {
   for (let search = 0; search < 2; search += 1) {
     for (const id of (await redis.command('ZRANGE', keys.index('kept'), 0, -1)) as string[]) {
       await redis.command('ZADD', keys.index('kept'), 'XX', 1, id);
-      if (search > 0 && (await redis.command('HEXISTS', keys.record(id), FIELD.missingSince)) === 1)
-        await redis.command('HSET', keys.record(id), FIELD.missingSince, Date.now() - hours * 3_600_000);
+      if (search > 0 && (await redis.command('HEXISTS', keys.record(id), FIELD.missingSinceMs)) === 1)
+        await redis.command('HSET', keys.record(id), FIELD.missingSinceMs, Date.now() - hours * 3_600_000);
     }
     for (const kind of ['turn', 'searched', 'adopted'] as const)
       await store.delete(...((await redis.command('KEYS', keys.upkeep(kind, '*'))) as string[]));

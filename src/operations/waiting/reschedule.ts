@@ -150,9 +150,9 @@ async function outlastWait(ports: OperationsPorts, id: string, etaMs: number): P
   const store = new JobStore(backend.redis, await jobKeysAt(backend.redis, ports.config));
   const { record } = await store.readOne(id);
   if (record === null) return;
-  if (record.startedAt === null) await store.setRecord(id, { eta: String(etaMs) });
+  if (record.startedAt === null) await store.setRecord(id, { etaMs });
   if (record.waiting != null)
-    await store.setRecord(id, { waiting: JSON.stringify({ steps: [], until: new Date(etaMs).toISOString() }) });
+    await store.setRecord(id, { waiting: { steps: [], until: new Date(etaMs).toISOString() } });
   await store.extendTtl(id, etaMs);
 }
 

@@ -280,7 +280,7 @@ test('a resumed job gets the status of its new job even if the result of that jo
 test('the manager sends the message of a job whose creator died before sending it, and only once', async () => {
   const id = await manager.createJob('t.add', { args: [4, 5], queue: 'unsent' });
   await port.command('DEL', 'unsent');
-  await store.setRecord(id, { isSent: '0' });
+  await store.setRecord(id, { isSent: false });
   await store.transitions.changeMeta(id, (meta) => ({
     ...meta,
     created_at: new Date(Date.now() - 60_000).toISOString(),

@@ -22,8 +22,8 @@ export async function checkRevokedJobs(app: Celeriac): Promise<void> {
   if (revoked.length === 0) return;
   for (const id of revoked) {
     await redis.command('ZADD', keys.index('kept'), 'XX', 1, id);
-    if ((await redis.command('HEXISTS', keys.record(id), FIELD.missingSince)) === 1)
-      await store.setRecord(id, { missingSince: '1' });
+    if ((await redis.command('HEXISTS', keys.record(id), FIELD.missingSinceMs)) === 1)
+      await store.setRecord(id, { missingSinceMs: 1 });
   }
   for (const kind of ['turn', 'searched'] as const)
     for (const marker of (await redis.command('KEYS', keys.upkeep(kind, '*'))) as string[])

@@ -52,7 +52,7 @@ export async function decideRevoked(
   // job with none of these needs no wait.
   if (!hasPredecessors && message.chord === null && (message.chain?.length ?? 0) === 0) return { kind: 'revoked' };
   const revokedAtMs = record?.revokedAtMs ?? Date.now();
-  if (record?.revokedAtMs == null) await store.setRecord(id, { revokedAt: String(revokedAtMs) });
+  if (record?.revokedAtMs == null) await store.setRecord(id, { revokedAtMs });
   if (Date.now() < revokedAtMs + GRACE_MS) return { kind: 'undecided', untilMs: revokedAtMs + GRACE_MS };
   return { kind: hasPredecessors ? 'cancelled' : 'revoked' };
 }

@@ -17,7 +17,9 @@ import {
   readMessage,
   unpackMessage,
   writeMessage,
+  writeRecord,
   type MessageRecord,
+  type RecordChanges,
 } from '../format/record.ts';
 import { EXTEND_TTL, NAME_RERUN, NAME_SUCCESSOR, SET_FIELDS, PAUSE, SHELVE, UNPAUSE, WAIT } from './scripts.ts';
 import type { Candidate, ReadLimits, ShelveResult, WaitRequest } from './scripts.ts';
@@ -27,8 +29,6 @@ import { JobTransitions } from './transitions.ts';
 
 export { nowIso, parseTimestamp };
 export type { ShelveResult as Shelving, SizedJob, StoredJob };
-
-type RecordFields = Readonly<Partial<Record<keyof typeof FIELD, string>>>;
 
 /** Number of jobs to read per round trip. */
 const CHUNK = 200;
@@ -72,8 +72,8 @@ export class JobStore {
   }
 
   /** Sets fields of the hash `celeriac:job:<id>`, and extends its TTL to at least `celeriac_job_meta_expires`. */
-  async setRecord(id: string, fields: RecordFields): Promise<void> {
-    const pairs = pairsOf(fields);
+  async setRecord(id: string, fields: RecordChanges): Promise<void> {
+    const pairs = writeRecord(fields);
     if (pairs.length === 0) return;
     await SET_FIELDS.run(this.#outbox, this.keys, id, pairs);
   }
@@ -89,8 +89,8 @@ export class JobStore {
   }
 
   /** Like `setRecord`, but only while the run that this carrier has started is the job's latest. */
-  async setRunFields(id: string, carrier: string, fields: RecordFields): Promise<void> {
-    await SET_RUN_FIELDS.run(this.#outbox, this.keys, id, carrier, pairsOf(fields));
+  async setRunFields(id: string, carrier: string, fields: RecordChanges): Promise<void> {
+    await SET_RUN_FIELDS.run(this.#outbox, this.keys, id, carrier, writeRecord(fields));
   }
 
   async noteCopy(id: string, tag: string, note: CopyNote): Promise<void> {
@@ -229,10 +229,4 @@ export class JobStore {
   async delete(...keys: string[]): Promise<void> {
     if (keys.length > 0) await this.redis.command('DEL', ...keys);
   }
-}
-
-function pairsOf(fields: RecordFields): string[] {
-  const pairs: string[] = [];
-  for (const [name, value] of Object.entries(fields)) pairs.push(FIELD[name as keyof typeof FIELD], value);
-  return pairs;
 }

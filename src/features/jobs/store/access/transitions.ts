@@ -79,7 +79,7 @@ export class JobTransitions {
   async create(id: string, meta: JobMeta, message: MessageRecord, etaMs: number | null): Promise<boolean> {
     const fields: RedisArgument[] = [...(await packMessage(message)), FIELD.isSent, '0'];
     fields.push(FIELD.layout, this.#keys.settings.layout?.() ?? '');
-    if (etaMs !== null) fields.push(FIELD.eta, String(etaMs));
+    if (etaMs !== null) fields.push(FIELD.etaMs, String(etaMs));
     const entry = indexEntry(id, meta, readStatus(meta.status) ?? 'pending');
     const seconds = ttlAfter(etaMs, this.#keys.settings.metaSeconds);
     return CREATE.run(this.#redis, this.#keys, entry, writeMeta(meta), seconds, fields);
