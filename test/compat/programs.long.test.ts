@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { runCheck } from '../support/released-check.ts';
 
-test('programs written for a released version still print their recorded output', async () => {
-  expect(await runCheck('programs/run.mjs')).toMatch(/^([1-9]\d{2,}) of \1 results as recorded$/);
+test('programs written for 1.4.6 print their recorded output, or each difference has an upgrade step', async () => {
+  expect(await runCheck('programs/run.mjs')).toMatch(/^[1-9]\d{2,} results compared, \d+ differ, all as listed$/);
 });

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { runCheck } from '../support/released-check.ts';
 
-test('every public name of a released version still exists and accepts the same input', async () => {
-  expect(await runCheck('surface/compare.mjs')).toMatch(/^0 of [1-9]\d{3,} disappeared/);
+test('every public name of 1.4.6 exists and accepts the same input, or has an upgrade step', async () => {
+  expect(await runCheck('surface/compare.mjs')).toMatch(/^[1-9]\d{3,} facts compared, \d+ differ, all as listed$/);
 });

@@ -1,17 +1,15 @@
 #!/usr/bin/env node
 /**
- * Compares a checkout with each release, or with a saved list: node compare.mjs <checkout> [list]
- * Prints the facts that disappeared or became stricter, and exits with 1 if there are any. New facts are only counted.
+ * Compares a checkout with the released version: node compare.mjs <built checkout>
+ * Exits with 1 unless breaks.txt lists exactly the facts that disappeared or became stricter. New facts pass.
  */
 import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { judge, linesOf } from '../lib/breaks.mjs';
 import { surfaceOf } from './list.mjs';
-import { readReleases } from './released.mjs';
 
 const read = (lines) => {
   const facts = new Map();
   for (const line of lines) {
-    if (line === '' || line.startsWith('#')) continue;
     const [key, tags = '', text = ''] = line.split('\t');
     facts.set(key, { tags: new Set(tags.split(' ')), text });
   }
@@ -19,7 +17,7 @@ const read = (lines) => {
 };
 
 /** Splits a union type into its normalized members. */
-export function parts(text) {
+function parts(text) {
   const found = [];
   let depth = 0;
   let quote = '';
@@ -115,11 +113,10 @@ function renamed(old, now) {
   return new Map([...old].map(([key, { tags, text }]) => [renameKey(key), { tags, text: rename(text) }]));
 }
 
-/** @param accepted - the lines of accepted.txt: changes that are known to be harmless. */
-export function compare(oldLines, nowLines, accepted = []) {
+/** Returns the facts that disappeared or became stricter, a line for each. */
+function compare(oldLines, nowLines) {
   const now = read(nowLines);
   const old = renamed(read(oldLines), now);
-  const harmless = read(accepted);
   const faults = [];
   const gone = [];
   for (const [key, { tags, text }] of old) {
@@ -131,81 +128,80 @@ export function compare(oldLines, nowLines, accepted = []) {
       // Report a removed item once, without its members.
       if (!gone.some((one) => key.startsWith(one) && /^[.(=~ [:]/.test(key.slice(one.length)))) {
         gone.push(key);
-        faults.push(`gone      ${key}${tags.has('same') && text !== '' ? `  (${text})` : ''}`);
+        faults.push(`gone ${key}`);
       }
       continue;
     }
     const change = `${key}: ${text} -> ${next.text}`;
     if (tags.has('in') && tags.has('optional') && next.tags.has('required'))
-      faults.push(`stricter  ${key}: must be given now`);
+      faults.push(`stricter ${key}: must be given now`);
     if (tags.has('out') && !tags.has('in') && tags.has('required') && next.tags.has('optional'))
-      faults.push(`stricter  ${key}: may be missing now`);
-    if (next.text === text || harmless.get(key)?.text === next.text) continue;
-    if (tags.has('same')) faults.push(`changed   ${change}`);
+      faults.push(`stricter ${key}: may be missing now`);
+    if (next.text === text) continue;
+    if (tags.has('same')) faults.push(`changed ${change}`);
     else if (tags.has('arguments')) {
       const [before, after] = [text, next.text].map((words) => words.split(' ').filter(Boolean));
       if (
         after.some((word, index) => word.startsWith('<') && !before[index]?.startsWith('<')) ||
         after.length < before.length
       )
-        faults.push(`stricter  ${change}`);
+        faults.push(`stricter ${change}`);
     } else if (tags.has('min') || tags.has('max')) {
       if (tags.has('min') ? Number(next.text) > Number(text) : Number(next.text) < Number(text))
-        faults.push(`stricter  ${change}`);
+        faults.push(`stricter ${change}`);
     } else if (tags.has('kinds')) {
       const words = (kinds) => new Set(kinds.match(/"[^"]*"|[\w/*.-]+/g) ?? []);
       const lost = [...words(text)].filter(
         (word) => !words(next.text).has(word) && !['a', 'an', 'or', 'of', 'one', 'any', 'must', 'be'].includes(word),
       );
-      if (lost.length > 0 && !/^any value/.test(next.text)) faults.push(`narrower  ${change}`);
+      if (lost.length > 0 && !/^any value/.test(next.text)) faults.push(`narrower ${change}`);
     } else {
       // Only the type of a parameter counts, not its name.
       const typeOf = (whole) => whole.replace(/^(\.\.\.)?\w+: /, '').replace(/^type /, '');
       const before = spelled(typeOf(text), old);
       const after = spelled(typeOf(next.text), now);
-      if (text.startsWith('...') && !next.text.startsWith('...')) faults.push(`stricter  ${change}`);
+      if (text.startsWith('...') && !next.text.startsWith('...')) faults.push(`stricter ${change}`);
       if (tags.has('in'))
         for (const part of narrower(before, after))
-          faults.push(`narrower  ${key}: no longer takes ${part} (now ${typeOf(next.text)})`);
+          faults.push(`narrower ${key}: no longer takes ${part} (now ${typeOf(next.text)})`);
       if (tags.has('out'))
         for (const part of wider(before, after))
-          faults.push(`changed   ${key}: may give ${part} now (was ${typeOf(text)})`);
+          faults.push(`changed ${key}: may give ${part} now (was ${typeOf(text)})`);
     }
   }
-  let added = 0;
   for (const [key, { tags, text }] of now) {
-    if (old.size === 0 || old.has(key)) continue;
-    added += 1;
+    if (old.has(key)) continue;
     // A new required member breaks the programs that use its owner.
     const owner = key.replace(/(\(\d+\)|\.[^.()]+|\[\]\.[^.]+)$/, '');
     const isOfOldOwner = owner !== key && old.has(owner);
     if (tags.has('in') && tags.has('required') && isOfOldOwner)
-      faults.push(`stricter  ${key}: new, and must be given (${text})`);
+      faults.push(`stricter ${key}: new, and must be given (${text})`);
     if ((tags.has('min') || tags.has('max')) && old.has(key.replace(/ \w+$/, '')))
-      faults.push(`stricter  ${key}: new limit ${text}`);
+      faults.push(`stricter ${key}: new limit ${text}`);
   }
-  return { faults, added, compared: old.size };
+  return faults;
 }
 
-if (process.argv[1] && fileURLToPath(import.meta.url).endsWith(process.argv[1].split('/').at(-1))) {
-  const [checkout, saved] = process.argv.slice(2);
-  if (checkout === undefined) {
-    process.stderr.write('node compare.mjs <built checkout, or a list made of one> [saved list]\n');
-    process.exit(2);
-  }
-  const here = fileURLToPath(new URL('.', import.meta.url));
-  const linesOf = (file) => readFileSync(file, 'utf8').split('\n');
-  const lists = saved === undefined ? readReleases() : [[saved, linesOf(saved)]];
-  const now = checkout.endsWith('.txt') ? linesOf(checkout) : await surfaceOf(checkout);
-  let count = 0;
-  let size = 0;
-  for (const [name, facts] of lists) {
-    const { faults, added, compared } = compare(facts, now, linesOf(`${here}accepted.txt`));
-    for (const fault of faults) console.log(fault);
-    console.log(`${name}: ${compared} facts compared, ${added} are new`);
-    count += faults.length;
-    size += compared;
-  }
-  console.log(`${count} of ${size} disappeared or became stricter`);
-  process.exitCode = count === 0 && size > 0 ? 0 : 1;
+const [checkout] = process.argv.slice(2);
+if (checkout === undefined) {
+  process.stderr.write('node compare.mjs <built checkout>\n');
+  process.exit(2);
 }
+const linesIn = (name) => linesOf(readFileSync(new URL(name, import.meta.url), 'utf8'));
+const released = linesIn('released.txt');
+const found = compare(released, await surfaceOf(checkout)).map((fault) => `surface ${fault.trim()}`);
+const accepted = linesIn('accepted.txt').map((line) => line.trim());
+// Only the comparison of two types' texts can be mistaken. An item that is gone is gone.
+const harmless = found.filter((one) => accepted.includes(one) && /^surface (narrower|changed) type /.test(one));
+const differences = found.filter((one) => !harmless.includes(one));
+const faults = [
+  ...judge(differences, ['surface ']),
+  ...accepted
+    .filter((line) => !harmless.includes(line))
+    .map((line) => `Delete this line of accepted.txt, because no type has such a difference:\n${line}`),
+];
+for (const fault of faults) console.log(fault);
+console.log(
+  `${released.length} facts compared, ${differences.length} differ, ${faults.length === 0 ? 'all as listed' : 'not as listed'}`,
+);
+process.exitCode = faults.length === 0 ? 0 : 1;
