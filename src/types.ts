@@ -27,7 +27,7 @@ export type { CountedPhrase } from './operations/base/counted-text.ts';
 export type { Unknown, Workflow, WorkflowChord, WorkflowTask } from './operations/workflow/workflow-types.ts';
 export type { Departure, UnfinishedTask } from './features/history/roster.ts';
 export type { Rerun, RerunOptions } from './operations/rerun/rerun.ts';
-export type { ErrorGroup, TaskFilter } from './features/history/query.ts';
+export type { TaskFilter } from './features/history/query.ts';
 export type { Gap } from './features/history/chunk.ts';
 export type { MinuteCounts } from './features/history/counters.ts';
 export type { Coverage } from './features/history/coverage.ts';

@@ -56,7 +56,7 @@ try {
     'tasks?state=failure&since=1h',
     'tasks?search=user77777@',
     'tasks?name=mails.*',
-    'errors',
+    'error-groups',
   ]) {
     const times = [];
     for (let round = 0; round < 5; round += 1)

@@ -58,7 +58,7 @@ async function replace(context: TaskContext, given: unknown, { app, features }: 
   const { request } = context;
   const signature = asSignature(given, app);
   const definition = app.registry.find(context.name);
-  const configured = definition && annotated(definition, app.config.taskAnnotations, app.registry.optionTable);
+  const configured = definition && annotated(definition, app.config.taskAnnotations);
   const added = features
     .map((feature) => feature.replacementHeaders?.(request, configured, app.config))
     .filter((headers) => headers !== undefined);

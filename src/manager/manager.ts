@@ -161,11 +161,6 @@ export class JobManager {
     return job;
   }
 
-  /** @deprecated Use {@link getJob}. Despite its name, this method returns the whole job. */
-  getJobStatus(id: string): Promise<Job> {
-    return this.getJob(id);
-  }
-
   /** Returns the job with this id, or null if it does not exist. */
   async findJob(id: string): Promise<Job | null> {
     return isJobId(id) ? this.#read(`job ${id}`, ({ reader }) => reader.one(id)) : null;

@@ -8,7 +8,7 @@
 import { camelCase } from '../config/table.ts';
 import { ConfigError } from '../errors.ts';
 import { collectHooks, hasEndHooks } from './hooks.ts';
-import { optionTable, resolveTaskOptions, type OptionTable } from './options/table.ts';
+import { resolveTaskOptions, type OptionTable } from './options/table.ts';
 import { checkKeyArguments, type TaskDefinition } from './task.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
@@ -20,13 +20,12 @@ type Annotations = readonly Readonly<Record<string, unknown>>[];
 /**
  * Applies `task_annotations` to a task definition. Returns the same object if no annotation matches.
  *
- * @param appTable - used if the definition has no table, because an earlier release of the package has made it
  * @throws ConfigError if the setting is malformed or its options are invalid for the task.
  */
-export function annotated(definition: TaskDefinition, setting: unknown, appTable?: OptionTable): TaskDefinition {
+export function annotated(definition: TaskDefinition, setting: unknown): TaskDefinition {
   if (setting === null || setting === undefined) return definition;
   const entries = readEntries(setting);
-  const table = definition.optionTable ?? appTable ?? optionTable();
+  const table = definition.optionTable;
   const overrides = {
     ...pick(entries, definition.name, table),
     ...wildcardOptions(entries, definition.name, table),

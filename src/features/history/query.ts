@@ -1,4 +1,4 @@
-/** Filters, paginates and groups the tasks in the history. */
+/** Filters and paginates the tasks in the history. */
 import { InputError } from '../../errors.ts';
 import { globToRegExp } from '../../util/values/glob.ts';
 import { errorPatternOf, groupIdOf } from './error-groups.ts';
@@ -25,7 +25,7 @@ export interface TaskFilter {
   readonly until?: Date | undefined;
   /** A substring to find in the task's id, name, arguments, result or error. Case-insensitive. */
   readonly search?: string | undefined;
-  /** Matches the failed tasks of one error group. Pass the `error` property of an `ErrorGroup`. */
+  /** Matches the failed tasks with this error, in which `#` stands for each number and id. Its first 200 characters count. */
   readonly error?: string | undefined;
   /** Matches the failed tasks of a `FailureGroup`. Pass its `id`, or several with commas between them. */
   readonly group?: string | undefined;
@@ -37,18 +37,6 @@ export interface TaskFilter {
   readonly ids?: readonly string[] | undefined;
   /** Matches the tasks whose name, queue or time in the queue is not known. */
   readonly lacks?: 'name' | 'queue' | 'wait' | undefined;
-}
-
-/** A group of failed tasks whose error messages differ only in numbers and ids, within their first 200 characters. */
-export interface ErrorGroup {
-  /** The error message, with each number and id replaced by `#`. */
-  readonly error: string;
-  /** Number of failed tasks in the group that match the filter. */
-  readonly count: number;
-  /** Up to five distinct names of the tasks in this group. */
-  readonly names: readonly string[];
-  /** Time of the latest failure, in Unix milliseconds. */
-  readonly lastAtMs: number;
 }
 
 /** Alternative state names that are accepted in filters. */
@@ -166,20 +154,4 @@ function positionOf(cursor: string): Position {
   if (id !== undefined) return { atMs: Number(atMs), id: Buffer.from(id, 'base64url').toString() };
   const message = 'must be the next cursor of the previous page';
   throw new InputError(`${JSON.stringify(cursor)} is not a cursor`, [{ path: 'cursor', message }]);
-}
-
-/** Groups the failed tasks by error message, largest group first. */
-export function groupByError(tasks: readonly TaskRecord[]): ErrorGroup[] {
-  const groups = new Map<string, { error: string; count: number; names: string[]; lastAtMs: number }>();
-  for (const task of tasks) {
-    if (task.state !== 'FAILURE') continue;
-    const error = errorPatternOf(task);
-    const group = groups.get(error) ?? { error, count: 0, names: [], lastAtMs: 0 };
-    groups.set(error, group);
-    group.count += 1;
-    group.lastAtMs = Math.max(group.lastAtMs, task.atMs);
-    if (task.name !== undefined && group.names.length < 5 && !group.names.includes(task.name))
-      group.names.push(task.name);
-  }
-  return [...groups.values()].sort((a, b) => b.count - a.count);
 }

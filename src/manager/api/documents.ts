@@ -440,11 +440,6 @@ export const ReceivedTaskList = z.object({
   coverage: Coverage,
 });
 
-export const ErrorList = z.object({
-  errors: z.array(z.object({ error: z.string(), count: z.int(), names: z.array(z.string()), last: z.string() })),
-  coverage: Coverage,
-});
-
 export const CountsDocument = z.object({
   minutes: z.array(
     z.object({

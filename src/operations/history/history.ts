@@ -12,14 +12,7 @@ import { groupFailures, type FailureGroup } from '../../features/history/error-g
 import { Failures } from '../../features/history/failures.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { Flags } from '../../features/history/flags.ts';
-import {
-  groupByError,
-  matcherOf,
-  pageOf,
-  stepCounterOf,
-  type ErrorGroup,
-  type TaskFilter,
-} from '../../features/history/query.ts';
+import { matcherOf, pageOf, stepCounterOf, type TaskFilter } from '../../features/history/query.ts';
 import type { HistoryState, TaskRecord } from '../../features/history/record.ts';
 import { RecordedTasks } from '../../features/history/recorded-tasks.ts';
 import {
@@ -171,11 +164,6 @@ export class TaskHistory {
       nextCursor,
       withoutQueue,
     };
-  }
-
-  /** Returns the failed tasks that match the filter, grouped by error. */
-  async errors(filter: TaskFilter = {}): Promise<ErrorGroup[]> {
-    return groupByError(await this.#select(matcherOf({ ...filter, state: 'FAILURE' })));
   }
 
   /** Returns the failed tasks that match the filter, grouped by the type and origin of their error. */

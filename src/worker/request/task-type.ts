@@ -14,7 +14,6 @@ import { withSettings } from '../../tasks/context/with-settings.ts';
 import { parseMemory } from '../../tasks/options/resource-limits.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import type { TaskRegistry } from '../../tasks/registry.ts';
-import type { OptionTable } from '../../tasks/options/table.ts';
 
 export interface TaskType {
   readonly definition: TaskDefinition;
@@ -60,9 +59,7 @@ export function compileTaskTypes(
   config: Config,
   logger: Logger,
 ): ReadonlyMap<string, TaskType> {
-  const types = new Map(
-    Array.from(registry, (each) => [each.name, compileTaskType(each, config, registry.optionTable)]),
-  );
+  const types = new Map(Array.from(registry, (each) => [each.name, compileTaskType(each, config)]));
   for (const { name, nearest } of misspelledAnnotations(config.taskAnnotations, [...types.keys()]))
     logger.warn(`task_annotations names "${name}", which is not a task of this worker. Did you mean "${nearest}"?`);
   hintAtUnusedBackoff(types, logger);
@@ -82,8 +79,8 @@ function hintAtUnusedBackoff(types: ReadonlyMap<string, TaskType>, logger: Logge
 }
 
 /** @throws ConfigError if `task_annotations` sets invalid options for the task. */
-export function compileTaskType(registered: TaskDefinition, config: Config, table?: OptionTable): TaskType {
-  const definition = annotated(registered, config.taskAnnotations, table);
+export function compileTaskType(registered: TaskDefinition, config: Config): TaskType {
+  const definition = annotated(registered, config.taskAnnotations);
   const { options } = definition;
   const effective = withSettings(options, config);
   const { taskAcksOnFailureOrTimeout: acksDefault } = config;

@@ -21,8 +21,8 @@ const era = isMaking ? 'old' : 'new';
 
 app.task('child', (sentBy) => [sentBy, era]);
 for (const job of [true, false]) app.task(job ? 'parent-job' : 'parent-task', { bind: true, job, acksLate: true }, async (task) => [
-  await task.step('first', app.signature('child', { args: [era] })),
-  await task.step('second', app.signature('child', { args: [era], queue: 'python' })),
+  await task.call('first', app.signature('child', { args: [era] })),
+  await task.call('second', app.signature('child', { args: [era], queue: 'python' })),
 ]);
 
 async function* after(last) {

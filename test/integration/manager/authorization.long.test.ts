@@ -47,7 +47,6 @@ const RULES: Readonly<Record<string, Rule>> = {
   listReceivedTasks: 'viewer',
   listPastTasks: 'viewer',
   getPastTask: 'viewer',
-  listErrors: 'viewer',
   countPastTasks: 'viewer',
   listErrorGroups: 'viewer',
   suggestFilters: 'viewer',

@@ -18,7 +18,7 @@ export const Filter = z.strictObject({
   since: text.describe('A time in ISO 8601, or an age such as 1h'),
   until: text.describe('Same format as since'),
   search: text.describe('Text to find in the id, name, arguments, result or error'),
-  error: text.describe('The error of a group from /history/errors'),
+  error: text.describe('Failed tasks with this error, in which # stands for each number and id'),
   group: z
     .string()
     .min(1)

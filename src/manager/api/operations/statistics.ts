@@ -16,22 +16,6 @@ const limit = (byDefault: number, max: number) => z.coerce.number().int().min(1)
 
 export const STATISTICS_OPERATIONS = [
   operation({
-    id: 'listErrors',
-    method: 'get',
-    path: '/history/errors',
-    summary: 'Group failed tasks by their error; the 100 largest groups',
-    input: Filter,
-    output: documents.ErrorList,
-    async handle({ app, input }) {
-      const filter = filterOf(input);
-      const groups = await app.history.errors(filter);
-      return {
-        errors: groups.slice(0, MAX_GROUPS).map(({ lastAtMs, ...group }) => ({ ...group, last: isoTime(lastAtMs) })),
-        coverage: await coverageOfFailures(app, filter),
-      };
-    },
-  }),
-  operation({
     id: 'listErrorGroups',
     method: 'get',
     path: '/history/error-groups',

@@ -1,43 +1,37 @@
-/** A worker of 1.1.0 and a current one take turns on the queue of a task that waits for a child. */
+/** A job that 1.4.6 has suspended in `task.step(name, signature)`, after its code has changed to `task.call`. */
 import { expect, test } from '@jest/globals';
-import { copyFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, JobManager } from '../../../../src/index.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
 import { releasedCheckout, whyNotReleased } from '../../../support/released.ts';
-import { makeDue } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
 
 const server = useRedis();
 const module = join(import.meta.dirname, '../../../fixtures/apps/calls.mjs');
-const RELEASE = 'ffc54dd';
+const RELEASE = 'e0f87f7';
 
 ((await whyNotReleased(RELEASE)) === undefined ? test : test.skip)(
-  'both versions continue what the other has left waiting, and send the child once',
+  'the job finishes with the result of the child that 1.4.6 has sent',
   async () => {
     const checkout = await releasedCheckout(RELEASE);
     // There, `celeriac` is the released package.
     const oldModule = join(checkout, 'calls.mjs');
-    copyFileSync(module, oldModule);
+    writeFileSync(oldModule, readFileSync(module, 'utf8').replaceAll('task.call(', 'task.step('));
     const broker = server.freshDb();
     const app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker }));
     const manager = autoClose(new JobManager(app));
-    const startNew = (queues: string) => startWorker({ broker }, { app: module, args: ['-Q', queues] });
 
-    const first = await startNew('celery');
+    const old = await startWorker({ broker }, { checkout, app: oldModule, args: ['-Q', 'celery'] });
     const id = await manager.createJob('parent', { args: ['slow', { queue: 'children' }] });
     await until('the suspension', async () => (await manager.getJob(id)).waiting != null);
-    const old = await startWorker({ broker }, { checkout, app: oldModule, args: ['-n', 'old@%h'] });
-    await first.stop();
-    await makeDue(app.broker);
-    await until('a poll by the old worker', () => old.output().includes('(snoozed)'));
     await old.stop();
 
     await app.broker.command('SET', 'go:slow', '1');
-    expect(await app.broker.command('LLEN', 'children')).toBe(1);
-    await startNew('celery,children');
+    await startWorker({ broker }, { app: module, args: ['-Q', 'celery,children'] });
     expect(await app.asyncResult(id).get()).toBe('slow');
+    expect(await app.broker.command('LRANGE', 'did', 0, -1)).toEqual(['parent runs', 'slow for all', 'parent runs']);
   },
   240_000,
 );

@@ -4,13 +4,7 @@ import type { ReceivedEvent } from '../../../../src/events/receiver.ts';
 import { changeOf, maskedTraceback } from '../../../../src/features/history/changes.ts';
 import { incrementsOf } from '../../../../src/features/history/counters.ts';
 import { maskedText } from '../../../../src/util/values/masked-text.ts';
-import {
-  groupByError,
-  matcherOf,
-  pageOf,
-  stepCounterOf,
-  type TaskFilter,
-} from '../../../../src/features/history/query.ts';
+import { matcherOf, pageOf, stepCounterOf, type TaskFilter } from '../../../../src/features/history/query.ts';
 import { applyChange, type Change, type TaskRecord } from '../../../../src/features/history/record.ts';
 import { Tracker } from '../../../../src/features/history/tracker.ts';
 import { pyRepr } from '../../../../src/protocol/values/python-repr.ts';
@@ -102,13 +96,12 @@ test('an event with fields of any type is stored or dropped, and never throws', 
 const failed = (id: string, atMs: number, exception: string): TaskRecord =>
   fold([[id, 'FAILURE', atMs, 'w', { name: 'mail', exception }]]);
 
-test('errors that differ only in numbers and ids are one group, which a filter selects', () => {
+test('a filter selects the errors that differ only in numbers and ids', () => {
   const tasks = [
     failed('a', 1, "KeyError('order 17')"),
     failed('b', 2, "KeyError('order 9f8e7d6c5b')"),
     failed('c', 3, 'OSError()'),
   ];
-  expect(groupByError(tasks)[0]).toEqual({ error: "KeyError('order #')", count: 2, names: ['mail'], lastAtMs: 2 });
   expect(tasks.filter(matcherOf({ error: "KeyError('order #')", state: 'Failed' }))).toHaveLength(2);
   expect(tasks.filter(matcherOf({ search: 'oserror(' }))).toHaveLength(1);
   expect(() => matcherOf({ state: 'broken' })).toThrow(/must be one of PENDING/);

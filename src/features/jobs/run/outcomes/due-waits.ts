@@ -108,7 +108,7 @@ function namesOf(steps: ReadonlyMap<string, Activity>): string[] {
   return [...steps.values()].flatMap(({ name, isOpen }) => (isOpen ? name : []));
 }
 
-/** An early value has come by the start of its wait, whatever Redis' clock says. Release 1.3.0 has stored no time for it. */
+/** An early value has come by the start of its wait, whatever Redis' clock says. Format 8 has no time for it. */
 function sentAt(arrivalMs: number | undefined, { sinceMs }: OpenWaitNote): number {
   if (arrivalMs === undefined) return sinceMs;
   return arrivalMs < 0 ? Math.min(-arrivalMs, sinceMs) : arrivalMs;

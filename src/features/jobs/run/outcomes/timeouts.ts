@@ -24,7 +24,7 @@ export function isValueTimeout(error: unknown): boolean {
   return typeof message === 'string' && message.startsWith('step "') && message.endsWith(TIMED_OUT);
 }
 
-/** Returns null for another failure. Release 1.2.0 has stored only the message. */
+/** Returns null for another failure. Format 7 has only the message. */
 export function timeoutOf({ timeout, error }: StepFailure): 'last' | 'passed' | null {
   if (timeout !== undefined) return timeout;
   return isValueTimeout(error) ? 'passed' : null;

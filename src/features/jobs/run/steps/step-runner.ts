@@ -76,7 +76,7 @@ export class StepRunner {
     // The call may be running, so the function must not do its work again.
     const isCall = work.kind === 'step' && children.isOpen(name);
     const step: StepPlace = isCall
-      ? { ...start, work: { kind: 'call', name, signature: undefined, untilMs: null, throwsSnooze: false } }
+      ? { ...start, work: { kind: 'call', name, signature: undefined, untilMs: null } }
       : start;
     for (;;) {
       if (work.kind === 'step' && work.retry !== undefined) await this.#awaitRetry(start);

@@ -47,12 +47,9 @@ export function stepWork(name: string, work: unknown, options: unknown): Work {
       run: work as () => unknown,
       retry: options === undefined ? undefined : stepRetryOf(name, options),
     };
-  if (isSignature(work) && options !== undefined)
-    throw new TypeError(
-      `step "${name}" has options only with a function: task.step(name, () => task.call(...), options)`,
-    );
-  if (isSignature(work)) return { kind: 'call', name, signature: work, untilMs: null, throwsSnooze: true };
-  throw new TypeError(`step "${name}" needs a function or a signature: task.step(name, () => ...)`);
+  if (isSignature(work))
+    throw new TypeError(`step "${name}" needs a function. To run another task, write task.call(name, signature)`);
+  throw new TypeError(`step "${name}" needs a function: task.step(name, () => ...)`);
 }
 
 export function callWork(name: string, signature: unknown, options: unknown): Work {
@@ -61,7 +58,7 @@ export function callWork(name: string, signature: unknown, options: unknown): Wo
     throw new TypeError(
       `step "${name}" needs a signature, such as add.s(2, 2) or app.signature('tasks.add', { args })`,
     );
-  return { kind: 'call', name, signature, untilMs: timeoutOf(name, options, CALL_OPTIONS), throwsSnooze: false };
+  return { kind: 'call', name, signature, untilMs: timeoutOf(name, options, CALL_OPTIONS) };
 }
 
 export function sleepWork(name: string, time: unknown): Work {

@@ -20,7 +20,7 @@ import { warnIfUncommitted } from './uncommitted.ts';
 import { warnOfUnreplayed } from './unreplayed.ts';
 
 export interface StepPorts extends StepRunnerPorts {
-  /** Stores the first list outside a step, in the form that Python and earlier releases read. */
+  /** Stores the first list outside a step, in the form that Python reads. */
   readonly checkpoint: LoopStore;
   /** Called if the handler goes on after it was cut off, with the idle time that would have sufficed. */
   readonly onLate: (idleMs: number) => void;
@@ -239,7 +239,7 @@ export class Steps {
   }
 
   /**
-   * Returns the interruption that keeps a block from finishing. As in released programs, the handler itself may catch its
+   * Returns the interruption that keeps a block from finishing. The handler itself may catch its
    * soft time limit, its pause if it has only lists, and its retry if it is a plain task without steps.
    */
   #interruptionOf(block: Block): unknown {

@@ -41,8 +41,6 @@ export interface CallStep {
   readonly name: string;
   /** Undefined for a step that a deploy has changed into a function while its call was open. */
   readonly signature: AnySignature | undefined;
-  /** True for `task.step(name, signature)`. */
-  readonly throwsSnooze: boolean;
 }
 
 type Outcome = Pick<TaskMeta, 'status' | 'result' | 'traceback'> & Partial<Pick<TaskMeta, 'dateDone'>>;
@@ -81,13 +79,12 @@ export class ChildCalls {
    * Compares a start's task and arguments with those of its stored call. Returns an error if only a mistake in the handler
    * explains a difference. Otherwise the stored call counts.
    */
-  mismatch({ name, signature, throwsSnooze }: CallStep): Error | undefined {
+  mismatch({ name, signature }: CallStep): Error | undefined {
     const call = this.#currentCall(name);
     if (signature === undefined || call?.hash === undefined || call.hash === this.#hashOf(signature)) return undefined;
     const text = `step "${name}" calls ${signature.task} with other arguments than in an earlier run`;
     const advice = 'Compute the arguments in a step, so that each run has the same';
-    // Released programs may pass the present time to `task.step(name, signature)`.
-    if (!throwsSnooze && this.#expectsSameArguments(call)) return new IllegalStateError(`${text}. ${advice}`);
+    if (this.#expectsSameArguments(call)) return new IllegalStateError(`${text}. ${advice}`);
     const { job, log, logger } = this.#task;
     if (!this.#hasWarned)
       (job.isJob ? log : logger).warn(
@@ -195,8 +192,7 @@ export class ChildCalls {
     activity: Activity,
     isNew: boolean,
   ): Promise<Outcome | undefined> {
-    const { name, throwsSnooze } = step;
-    const wait: Wait = { name, kind: 'call', taskId: call.id, untilMs, throwsSnooze };
+    const wait: Wait = { name: step.name, kind: 'call', taskId: call.id, untilMs };
     if (this.#task.isCapturing) return this.#waits.wait(activity, wait).then(() => undefined);
     // The worker has woken this run because of an outcome, so the run must not be suspended before it has looked.
     let meta = isNew ? undefined : await this.#read(step, call.id);

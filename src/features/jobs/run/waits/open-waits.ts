@@ -29,8 +29,6 @@ export interface Wait {
   readonly pollAtMs?: number;
   /** From when on, and in which queue, the worker checks that a call still exists. */
   readonly loss?: { readonly atMs: number; readonly queue: string };
-  /** True for `task.step(name, signature)`, whose callers expect an error at a suspension. */
-  readonly throwsSnooze?: boolean;
   /** Calls `onEnd` when the awaited thing has happened. Returns a function that stops watching. */
   readonly watch?: (onEnd: () => void) => () => void;
 }
@@ -113,8 +111,7 @@ export class OpenWaits {
 
   /** Returns the error that ends a suspended run. */
   snooze(): Retry {
-    const reports = this.#ports.task.progressReports;
-    const waits = { ...summarize(this.#frozen ?? [], this.#idleMs), ...(reports > 0 && { reports }) };
+    const waits = summarize(this.#frozen ?? [], this.#idleMs);
     const countdownSeconds = Math.max(1, etaOf(waits) - Date.now()) / 1000;
     const { retries } = this.#ports.task.request;
     const plan = { retries, countdownSeconds, eta: null, args: null, kwargs: null, options: {}, snooze: {}, waits };
@@ -186,10 +183,11 @@ export class OpenWaits {
     this.#frozen = [...(this.#frozen ?? []), ...open.map(({ wait }) => wait)];
     for (const { stop } of open) stop();
     const snooze = this.snooze();
-    const throwing = open.filter(({ wait }) => wait.throwsSnooze === true || !canCut(task));
-    // If the handler still waits for other steps after these errors, the next check cuts it off.
-    for (const each of throwing) reject(each, snooze);
-    if (throwing.length > 0) return;
+    if (open.length > 0 && !canCut(task)) {
+      // If the code still waits for other steps after these errors, the next check cuts it off.
+      for (const each of open) reject(each, snooze);
+      return;
+    }
     this.#cutAfter = this.#changedAt;
     this.stopSuspending();
     onCut(snooze);

@@ -9,8 +9,7 @@ function shop(settings = {}) {
   const deliver = app.task(
     'deliver',
     { bind: true },
-    // oxlint-disable-next-line typescript/no-deprecated -- the form that 1.1.0 released
-    async (task, id: number) => (await task.step('load', load.s(id))).id,
+    async (task, id: number) => (await task.call('load', load.s(id))).id,
   );
   return { app, load, deliver };
 }
@@ -48,6 +47,15 @@ test('a canvas is refused', async () => {
 test("runTask throws the child's error that a test supplies", async () => {
   const { error, sent } = await runTask(shop().deliver, { args: [7], steps: { load: new Error('not found') } });
   expect({ error: String(error), sent }).toEqual({ error: expect.stringContaining('not found'), sent: [] });
+});
+
+test('a signature in place of a function is refused, and not sent', async () => {
+  const { app, load } = shop();
+  const { error, sent } = await runTask(
+    app.task('bare', { bind: true }, (task) => task.step('load', load.s(1) as never)),
+  );
+  expect(String(error)).toMatch('step "load" needs a function. To run another task, write task.call(name, signature)');
+  expect(sent).toEqual([]);
 });
 
 test('a function that returns a signature causes a warning', async () => {
