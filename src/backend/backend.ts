@@ -5,7 +5,7 @@
  */
 import { BackendError } from '../errors.ts';
 import type { ResultRecord, TaskMeta } from '../protocol/result-meta.ts';
-import type { ValueOwner } from '../protocol/values/emptied.ts';
+import type { ValueOwner } from '../log/warn-once.ts';
 import type { LoadJson } from '../protocol/serializers/json.ts';
 import { NoChords, type Chords } from './chords.ts';
 import type { RedisPort } from '../redis/base/port.ts';

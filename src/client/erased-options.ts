@@ -1,5 +1,5 @@
 /** Warns if a call's `undefined` erases an option of its task. That stays so, because programs may rely on it. */
-import { warnOnce, type ValueOwner } from '../protocol/values/emptied.ts';
+import { warnOnce, type ValueOwner } from '../log/warn-once.ts';
 import type { SendOptions } from './send.ts';
 
 /** The options that a worker does not take from the task itself. */

@@ -1,5 +1,5 @@
 /** Chooses the stamps to send if a call has `stamps` without `stampedHeaders`. */
-import { warnOnce, type ValueOwner } from '../protocol/values/emptied.ts';
+import { warnOnce, type ValueOwner } from '../log/warn-once.ts';
 
 const setOf = (names: string): ReadonlySet<string> => new Set(names.split(/\s+/u));
 

@@ -13,7 +13,7 @@ import { METADATA_HEADER } from '../protocol/job-message.ts';
 import { userOf, type JobMeta } from '../features/jobs/store/format/meta.ts';
 import { nowIso, type JobStore } from '../features/jobs/store/access/store.ts';
 import { checkedOptions } from '../protocol/call-options.ts';
-import { warnOnce } from '../protocol/values/emptied.ts';
+import { warnOnce } from '../log/warn-once.ts';
 import { parseIso8601 } from '../protocol/values/iso8601.ts';
 import { Uuid } from '../protocol/values/typed-values.ts';
 import { withSendMark, type JobSender } from './job-sender.ts';

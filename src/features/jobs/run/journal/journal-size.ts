@@ -1,5 +1,5 @@
 /** Warns of a journal that has grown so large that each wake is slow, because a run reads all of it. */
-import { warnOnce, type ValueOwner } from '../../../../protocol/values/emptied.ts';
+import { warnOnce, type ValueOwner } from '../../../../log/warn-once.ts';
 import type { Journal } from './journal.ts';
 
 const MAX_STEPS = 5000;

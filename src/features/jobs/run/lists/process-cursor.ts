@@ -3,7 +3,7 @@
  * the cursors of the finished items beyond it.
  */
 import { dumps, EncodedJson } from '../../../../protocol/serializers/json.ts';
-import { warnOnce } from '../../../../protocol/values/emptied.ts';
+import { warnOnce } from '../../../../log/warn-once.ts';
 import { flawsOf, nothingReadError } from './cursor-checks.ts';
 import { ItemLoop, type LoopPorts } from './item-loop.ts';
 import type { StatefulEach } from './process-items.ts';

@@ -1,6 +1,6 @@
 /** The option `state` of lists and cursors. */
 import { dumps, EncodedJson, loads } from '../../../../protocol/serializers/json.ts';
-import { warnOnce, type ValueOwner } from '../../../../protocol/values/emptied.ts';
+import { warnOnce, type ValueOwner } from '../../../../log/warn-once.ts';
 
 const CHANGED_ELSEWHERE =
   'its list or cursor saves only a JSON copy of the option state, so a pause, retry or crash loses changes to the original. Make every change to the third argument of (item, index, state). After the loop, use the state that the loop returns';

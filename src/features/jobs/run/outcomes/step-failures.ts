@@ -4,7 +4,7 @@
  */
 import type { CoreApp } from '../../../../client/app.ts';
 import { resumedIds } from '../../../../protocol/job-message.ts';
-import { warnOnce } from '../../../../protocol/values/emptied.ts';
+import { warnOnce } from '../../../../log/warn-once.ts';
 import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import type { ResolvedTaskOptions } from '../../../../tasks/options/table.ts';
 import type { TaskRequest } from '../../../../tasks/outcome/request.ts';

@@ -3,7 +3,7 @@
  * block (tree/block.ts). A later run skips finished steps and items, so one counter for the whole run would hand a list the
  * progress of another.
  */
-import { warnOnce } from '../../../../protocol/values/emptied.ts';
+import { warnOnce } from '../../../../log/warn-once.ts';
 import { cutReason, untilCut } from '../../../../tasks/context/cut.ts';
 import { isInHook, isLate } from '../../../../tasks/context/write-guard.ts';
 import { describeReason, isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';

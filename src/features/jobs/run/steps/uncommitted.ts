@@ -1,5 +1,5 @@
 /** Warns of work that counts as finished, while the transaction that holds it can still be rolled back. */
-import { warnOnce } from '../../../../protocol/values/emptied.ts';
+import { warnOnce } from '../../../../log/warn-once.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
 
 /** Call this when the function of a step or item has returned. @param step - undefined for an item */

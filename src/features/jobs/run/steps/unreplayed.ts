@@ -1,5 +1,5 @@
 /** Warns of a run that has done new steps and passed finished ones by, as after a deploy that has renamed a step. */
-import { warnOnce } from '../../../../protocol/values/emptied.ts';
+import { warnOnce } from '../../../../log/warn-once.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
 import type { Journal } from '../journal/journal.ts';
 
