@@ -1,9 +1,10 @@
 /**
- * Removes trailing `undefined` arguments from a canvas before it is serialized. This cannot happen when a signature is
- * created: its place in the canvas decides whether a result is prepended, and so which parameter each argument is for.
+ * Lets `undefined` arguments in a canvas select their defaults, before it is serialized. This cannot happen when a
+ * signature is created: its place in the canvas decides whether a result is prepended, and so which parameter each
+ * argument is for.
  */
 import { IS_SIGNATURE } from '../protocol/signature.ts';
-import { endsWithUndefined, omitDefaults } from '../tasks/arguments/defaults.ts';
+import { hasUndefined, withDefaults } from '../tasks/arguments/defaults.ts';
 import { isObjectNotArray, listOf } from '../util/values/objects.ts';
 import type { CanvasApp } from './canvas-app.ts';
 import { nested } from './nesting.ts';
@@ -12,7 +13,7 @@ import { nested } from './nesting.ts';
 interface Part {
   readonly task: string;
   args: readonly unknown[];
-  readonly kwargs: Record<string, unknown>;
+  kwargs: Record<string, unknown>;
   readonly options: Readonly<Record<string, unknown>>;
   readonly subtaskType: string | null;
   readonly immutable: boolean;
@@ -21,18 +22,18 @@ interface Part {
 
 /**
  * Updates a signature or a list of them in place, with all their parts and callbacks.
- * @param supplied - the number of arguments that they will receive from the task before them.
+ * @param supplied - the number of arguments that they will receive from the task before them, or null if unknown.
  */
-export function omitDefaultsIn(signatures: unknown, supplied: number): void {
+export function omitDefaultsIn(signatures: unknown, supplied: number | null): void {
   if (Array.isArray(signatures)) for (const each of signatures) omitDefaultsIn(each, supplied);
   else if (isPart(signatures)) nested(() => visit(signatures, signatures.immutable ? 0 : supplied));
 }
 
-function visit(part: Part, supplied: number): void {
+function visit(part: Part, supplied: number | null): void {
   const { kwargs, options, subtaskType } = part;
   omitDefaultsIn(options['link'], 1);
   omitDefaultsIn(options['link_error'], 1);
-  if (subtaskType === null) part.args = argumentsFor(part, part.args, supplied);
+  if (subtaskType === null) visitTask(part, supplied);
   else if (subtaskType === 'chain')
     listOf(kwargs['tasks']).forEach((member, index) => omitDefaultsIn(member, index === 0 ? supplied : 1));
   else {
@@ -41,8 +42,9 @@ function visit(part: Part, supplied: number): void {
   }
 }
 
-function argumentsFor({ task, app }: Part, args: readonly unknown[], supplied: number): readonly unknown[] {
-  return endsWithUndefined(args) ? omitDefaults(args, app?.canvas.parametersOf?.(task) ?? [], supplied) : args;
+function visitTask(part: Part, supplied: number | null): void {
+  if (!hasUndefined(part.args)) return;
+  Object.assign(part, withDefaults(part, part.app?.canvas.parametersOf?.(part.task) ?? [], supplied));
 }
 
 function isPart(value: unknown): value is Part {

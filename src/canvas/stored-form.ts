@@ -5,7 +5,7 @@
 import { dumps, loads } from '../protocol/serializers/json.ts';
 import { parseUntypedJson } from '../protocol/serializers/json-parser.ts';
 import { decodeTyped } from '../protocol/serializers/json-types.ts';
-import { MAX_DEPTH } from '../protocol/values/encodable.ts';
+import { MAX_DEPTH, refuseEmptied } from '../protocol/values/encodable.ts';
 import { UnsupportedValueError } from '../protocol/values/unsupported-value.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 
@@ -14,7 +14,7 @@ const NUMBER = 'celeriac.number';
 
 /** @throws EncodeError for a value that a JSON message cannot hold. */
 export function toStoredForm(fields: Record<string, unknown>): Record<string, unknown> {
-  return mapValues(parseUntypedJson(dumps(fields)), (value) => {
+  return mapValues(parseUntypedJson(refuseEmptied(() => dumps(fields))), (value) => {
     if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value)))
       return { __type__: NUMBER, __value__: String(value) };
     if (isPlainObject(value) && 'subtask_type' in value && isPlainObject(value['options'])) {

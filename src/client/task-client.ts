@@ -1,6 +1,6 @@
 /** Lets a program call a worker's tasks with checked types, without loading their handlers. Not in Celery. */
 import { ConfigError } from '../errors.ts';
-import { definedLength, endsWithUndefined } from '../tasks/arguments/defaults.ts';
+import { definedLength, hasUndefined } from '../tasks/arguments/defaults.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { RemoteTask, type RemoteKeywordTask, type RemoteTaskApp } from './remote-task.ts';
 import type { SendOptions } from './send.ts';
@@ -48,5 +48,5 @@ export function taskClient<Catalog>(app: RemoteTaskApp): TaskClient<Catalog> {
 }
 
 function omitUndefined<Call extends SendOptions>(call: Call): Call {
-  return endsWithUndefined(call.args) ? { ...call, args: call.args.slice(0, definedLength(call.args)) } : call;
+  return hasUndefined(call.args) ? { ...call, args: call.args.slice(0, definedLength(call.args)) } : call;
 }

@@ -11,7 +11,7 @@ import { chunks, signature, xmap, xstarmap, type SignatureOptions } from '../can
 import type { Chunks, ItemMap } from '../canvas/maps.ts';
 import type { TaskSignature } from '../canvas/signature.ts';
 import type { Config } from '../config/config.ts';
-import { omitDefaults } from '../tasks/arguments/defaults.ts';
+import { argsWithDefaults, withDefaults } from '../tasks/arguments/defaults.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { rejectUnknownOptions } from '../tasks/options/send-options.ts';
 import { createContext, type TaskRuntime } from '../tasks/context/context.ts';
@@ -26,7 +26,7 @@ import { isPlainObject } from '../util/values/objects.ts';
 import { lostNamesHint } from '../tasks/arguments/argument-key.ts';
 import { replaceMessage } from '../util/values/replace-message.ts';
 import { currentHeaders, withPassedHeaders } from '../tasks/context/passed-headers.ts';
-import { warnIfEmptied } from '../protocol/values/emptied.ts';
+import { encodeArguments } from '../tasks/arguments/encode-arguments.ts';
 
 /** Call options whose `args` and `kwargs` have the task's own argument types. */
 type WithArguments<Options, Args, Kwargs> = Omit<Options, 'args' | 'kwargs'> & {
@@ -123,10 +123,9 @@ export class Task<
     if (!taskAlwaysEager) return (await this.#ports.send(definition, options)) as AsyncResult<Result>;
     checkEagerOptions(options);
     const serializer = options.serializer ?? definition.options.serializer ?? taskSerializer;
-    const task = { name: definition.name, logger: this.#ports.runtime.loggerWith({}) };
-    const sent = warnIfEmptied(task, 'the arguments of a call', () =>
-      roundTripArguments(this.#sent((options.args ?? []) as unknown[]), options.kwargs ?? {}, serializer),
-    );
+    const call = { args: (options.args ?? []) as unknown[], kwargs: options.kwargs ?? {} };
+    const { args, kwargs } = withDefaults(call, definition.parameters);
+    const sent = encodeArguments(() => roundTripArguments(args, kwargs, serializer));
     return (await this.#ports.applyEagerly(definition, { ...options, ...sent })) as EagerResult<Result>;
   }
 
@@ -163,7 +162,8 @@ export class Task<
   /** A task with a schema takes a single object, which is sent as keyword arguments. */
   #callOf(args: readonly unknown[]): Pick<SendOptions, 'args' | 'kwargs'> {
     const [only] = args;
-    if (this.definition.kind !== 'schema' || !isPlainObject(only)) return { args: this.#sent(args) };
+    const { kind, parameters } = this.definition;
+    if (kind !== 'schema' || !isPlainObject(only)) return { args: argsWithDefaults(args, parameters, null) };
     rejectSurplus(
       args,
       1,
@@ -173,7 +173,7 @@ export class Task<
   }
 
   #sent(args: readonly unknown[]): readonly unknown[] {
-    return omitDefaults(args, this.definition.parameters);
+    return argsWithDefaults(args, this.definition.parameters);
   }
 
   #signature<Missing extends readonly unknown[]>(args: readonly unknown[]): TaskSignature<Missing, Result> {

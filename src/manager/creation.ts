@@ -4,7 +4,6 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Celeriac } from '../app/app.ts';
-import { warnOfErased } from '../client/erased-options.ts';
 import type { SendOptions } from '../client/send.ts';
 import type { Task } from '../client/task.ts';
 import { InputError, JobConflictError } from '../errors.ts';
@@ -21,7 +20,9 @@ import { isJobId } from './job.ts';
 import type { JobReader } from './reader.ts';
 import { optionsOfTask, shownArguments } from '../features/jobs/store/resumes/send-again.ts';
 import { checkArguments, messageOf } from './sending.ts';
+import { hasUndefined, withDefaults } from '../tasks/arguments/defaults.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
+import { definedOnly } from '../util/values/defined-only.ts';
 
 /** Options of `JobManager.createJob()`: the send options, and the data by which jobs are listed. */
 export interface CreateJobOptions extends Omit<SendOptions, 'taskId'> {
@@ -64,16 +65,18 @@ export async function createJob(
       { path: 'job_id', message: 'must be a non-empty string' },
     ]);
   const definition = own ?? app.registry.find(taskName);
-  await checkArguments(definition, given.args ?? [], given.kwargs ?? {});
+  const [args, kwargs] = [given.args ?? [], given.kwargs ?? {}];
+  await checkArguments(definition, args, kwargs);
+  const call = hasUndefined(args) ? withDefaults({ args, kwargs }, definition?.parameters ?? []) : {};
   const priority = given.priority ?? priorityIn(metadata);
   const sendOptions: SendOptions = {
     ...optionsOfTask(app, definition),
-    ...given,
+    ...definedOnly(given),
+    ...call,
     ...(priority === undefined ? {} : { priority }),
     headers: { ...withPassedHeaders(app.config, given.headers), [METADATA_HEADER]: metadata },
     taskId: id,
   };
-  warnOfErased(app, taskName, optionsOfTask(app, definition), sendOptions);
   // It stays without one, because a job that has an owner cannot resume a job that has none.
   if ((userId ?? metadata['user_id']) instanceof Uuid)
     warnOnce({ name: taskName, logger: app.logger }, 'a job whose user is a Uuid has no owner. Pass String(userId)');

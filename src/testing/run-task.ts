@@ -13,6 +13,7 @@ import type { Task } from '../client/task.ts';
 import { EncodeError } from '../errors.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
 import { warnIfEmptied } from '../protocol/values/emptied.ts';
+import { refuseEmptied } from '../protocol/values/encodable.ts';
 import { Checkpoint } from '../features/jobs/run/journal/checkpoint.ts';
 import { readFields, readMessage } from '../log/normalize-args.ts';
 import type { SentTask, TaskLogger, TaskRuntime } from '../tasks/context/context.ts';
@@ -30,7 +31,7 @@ import { storeError } from '../features/jobs/run/outcomes/stored-error.ts';
 import { STANDARD_KEYS } from '../features/jobs/store/format/keys.ts';
 import { VersionedProgress } from '../features/jobs/run/journal/versioned-progress.ts';
 import { count, describe } from '../tasks/options/row.ts';
-import { omitDefaults } from '../tasks/arguments/defaults.ts';
+import { withDefaults } from '../tasks/arguments/defaults.ts';
 import { receivedArguments } from './received-arguments.ts';
 import { asWritten } from './record-calls.ts';
 
@@ -220,7 +221,8 @@ function argumentsOf(
   // Signing changes no value, and a test should not need the keys.
   const format = serializer === 'auth' ? 'json' : serializer;
   try {
-    const { doubles, ...received } = receivedArguments(omitDefaults(args, definition.parameters), kwargs, format);
+    const sent = withDefaults({ args, kwargs }, definition.parameters);
+    const { doubles, ...received } = refuseEmptied(() => receivedArguments(sent.args, sent.kwargs, format));
     if (doubles.length > 0)
       app.logger.warn(
         `runTask passes ${doubles.join(', ')} to ${definition.name} without serializing. A worker receives only data, without functions or classes.`,

@@ -7,6 +7,7 @@ import type { CanvasApp } from '../canvas-app.ts';
 import { Group } from '../group.ts';
 import { asSignature, type Signature } from '../signature.ts';
 import { forwarded } from '../../protocol/forwarding.ts';
+import { notePassedResult } from '../../tasks/arguments/encode-arguments.ts';
 
 /** The signatures to send after a task succeeds, taken from its message or eager call. */
 export interface Followers {
@@ -40,6 +41,7 @@ export async function sendFollowers({ id, rootId, embed }: Finished, value: unkn
   // Parse all signatures before sending any, so that an invalid one fails the task with nothing sent.
   const following = next === undefined ? null : asSignature(next, app);
   const [first, ...more] = (callbacks ?? []).map((callback) => asSignature(callback, app));
+  notePassedResult(value);
   if (first !== undefined && more.length === 0) await first.dispatch([value], {}, lineage);
   else if (first !== undefined) await sendSeveral([first, ...more], value, lineage, app);
   if (following !== null) await following.dispatch([value], {}, { chain: chain?.slice(0, -1) ?? [], ...lineage });

@@ -5,7 +5,7 @@
 import { types } from 'node:util';
 import { EncodeError } from '../../errors.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
-import { noteIfEmptied } from './emptied.ts';
+import { hidesData, noteIfEmptied } from './emptied.ts';
 import { isTooLongInt, formatNumber } from './python-number.ts';
 
 /**
@@ -56,7 +56,7 @@ export function mapKey(key: unknown): string {
 
 /**
  * Throws for objects that would silently be encoded as `{}` or lose their type, such as promises, sets and errors.
- * kombu rejects the Python equivalents too. Other objects that become `{}` only cause a warning (emptied.ts).
+ * kombu rejects the Python equivalents too. Other objects that become `{}` are refused only inside `refuseEmptied`.
  */
 export function assertEncodable(value: object): void {
   if (Object.getPrototypeOf(value) === Object.prototype) return;
@@ -74,7 +74,24 @@ export function assertEncodable(value: object): void {
   ) {
     throw new Refusal(`${describe(value)} is not serializable`, value);
   }
+  if (refusesEmptied && hidesData(value)) {
+    const advice = 'pass the data that you need from it, or give its class a toJSON() method';
+    throw new Refusal(`${describe(value)} would arrive as {}; ${advice}`, value);
+  }
   noteIfEmptied(value);
+}
+
+let refusesEmptied = false;
+
+/** Returns the result of `encode`, which is synchronous. Its encoders refuse each object that would lose its data. */
+export function refuseEmptied<Encoded>(encode: () => Encoded): Encoded {
+  const outer = refusesEmptied;
+  refusesEmptied = true;
+  try {
+    return encode();
+  } finally {
+    refusesEmptied = outer;
+  }
 }
 
 /** Describes a value's type for an error message, such as `an object of type Foo` or `a function`. */

@@ -8,6 +8,7 @@ import {
   ConfigError,
   Decimal,
   group,
+  JobManager,
   taskCatalog,
   taskClient,
   type AnySignature,
@@ -25,6 +26,15 @@ const show = app.task('show', (value: unknown) => inspect(value));
 const again = app.task('again', { bind: true }, (task, width: number | undefined = 800) => {
   if (task.request.retries === 0) throw task.retry({ args: [undefined], countdown: 0 });
   return width;
+});
+const purge = app.task('purge', (table: unknown, keepDays = 30, until = String(table), isVerbose = false) => [
+  keepDays,
+  until,
+  isVerbose,
+]);
+const purgeAgain = app.task('purgeAgain', { bind: true }, (task, table: string, until = table, isVerbose = false) => {
+  if (task.request.retries === 0) throw task.retry({ args: [table, undefined, true], countdown: 0 });
+  return [30, until, isVerbose];
 });
 const catalog = taskCatalog({ resize });
 let web: Celeriac;
@@ -54,9 +64,31 @@ test.each<[string, () => Promise<ResultBase>, unknown]>([
   expect(await get(send())).toEqual(expected);
 });
 
+const GAPS = ['logs', undefined, undefined, true] as const;
+const logs = app.task('logs', () => 'logs');
+
+test.each<[string, () => Promise<ResultBase>]>([
+  ['delay', () => purge.delay(...GAPS)],
+  ['sendTask', () => app.sendTask('purge', { args: GAPS })],
+  ['a signature', () => purge.s(...GAPS).delay()],
+  ['a later step', () => chain(logs.s(), purge.s(undefined, undefined, true)).applyAsync()],
+  ['a stored signature', () => stored(purge.s(...GAPS)).applyAsync()],
+  ['a stored chain', () => stored(chain(logs.s(), purge.s(undefined, undefined, true))).applyAsync()],
+  ['a retry', () => purgeAgain.applyAsync({ args: ['logs'], kwargs: { until: 'May', is_verbose: false } })],
+  ['a job', async () => app.asyncResult(await autoClose(new JobManager(app)).createJob(purge, { args: [...GAPS] }))],
+])('undefined in the middle gives the default with %s', async (_, send) => {
+  expect(await get(send())).toEqual([30, 'logs', true]);
+});
+
+test('undefined in the middle gives the default in runTask, and a literal one in starmap', async () => {
+  expect((await runTask(purge, { args: [...GAPS] })).result).toEqual([30, 'logs', true]);
+  expect(await get(purge.starmap([['logs', undefined, 'May']]).applyAsync())).toEqual([[30, 'May', false]]);
+});
+
 test('undefined arrives as null without a default, and from a caller that does not know the task', async () => {
   expect(await get(show.delay(undefined))).toBe('null');
   expect(await get(web.remote('resize').delay('a', undefined))).toBeNull();
+  expect(await get(web.remote('purge').delay(...GAPS))).toEqual([null, null, true]);
 });
 
 test('a handler sees the same values in a worker, in runTask and after its signature was stored', async () => {

@@ -204,18 +204,18 @@ test('an arrow function in autoretryFor does not disable the classes after it', 
   expect(await resultOf(task.delay())).toBe(1);
 });
 
-describe('a warning changes no outcome', () => {
-  test.each(['applyAsync', 'createJob'])("if undefined erases the task's queue in %s", async (way) => {
-    const task = shop.app.task(way, { queue: 'reports' }, () => null);
-    const send = (options: object) =>
-      way === 'createJob' ? shop.jobs.createJob(task, options) : task.applyAsync(options);
-    await send({ priority: undefined });
-    expect(shop.warnings()).toEqual([]);
-    await send({ queue: undefined });
-    expect(shop.warnings()).toEqual([expect.stringContaining('"queue: undefined"')]);
-    expect(await shop.app.broker.command('LLEN', 'celery')).toBe(1);
-  });
+test.each(['applyAsync', 'createJob', 'signature', 'sendTask'])('an undefined option is omitted in %s', async (way) => {
+  const { app, jobs } = openShop(server.freshDb(), { taskRoutes: { report: { queue: 'reports' } } });
+  const task = app.task(way === 'sendTask' ? 'report' : way, { queue: 'reports', expires: 600 }, () => null);
+  const options: object = { queue: undefined, expires: undefined, priority: undefined };
+  if (way === 'createJob') await jobs.createJob(task, options);
+  else if (way === 'sendTask') await app.sendTask('report', options);
+  else await (way === 'signature' ? task.s() : task).applyAsync(options);
+  const { headers } = JSON.parse(String(await app.broker.command('RPOP', 'reports'))) as { headers: object };
+  expect(headers).toHaveProperty('expires', way === 'sendTask' ? null : expect.any(String));
+});
 
+describe('a warning changes no outcome', () => {
   test('if the pool ignores resourceLimits', async () => {
     const task = shop.app.task('large', { resourceLimits: { memory: 64 } }, () => 'ran');
     await shop.start();

@@ -1,11 +1,10 @@
-/** The warning about objects that become `{}`, wherever a task's value is serialized. */
+/** Objects that become `{}` are refused as arguments, and cause a warning in results. */
 import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
-import { Celeriac, chord } from '../../../src/index.ts';
+import { Celeriac, chain, chord } from '../../../src/index.ts';
 import { runTask } from '../../../src/testing/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
-import { keepingLogger } from '../../support/quiet-logger.ts';
 
 const redis = useRedis();
 const module = join(import.meta.dirname, '../../fixtures/apps/emptied.mjs');
@@ -15,7 +14,7 @@ const warningsIn = (log: string): string[] =>
   );
 
 test.each(['async', 'threads', 'prefork'])(
-  'pool %s warns once about each result that it uses, and about a retry',
+  'pool %s warns once about each result that it uses, and fails a retry',
   async (pool) => {
     const url = redis.freshDb();
     const app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
@@ -25,24 +24,27 @@ test.each(['async', 'threads', 'prefork'])(
     for (const name of ['returns', 'returns', 'job'])
       expect(await (await app.sendTask(name)).get()).toEqual({ replies: [{}] });
     await (await chord([app.signature('part')], app.signature('echo')).applyAsync()).get();
-    expect(await (await app.sendTask('retries', { args: [null] })).get()).toEqual({});
+    const passed = await chain(app.signature('ignored'), app.signature('echo')).applyAsync();
+    expect(await passed.get()).toEqual({ replies: [{}] });
+    await expect((await app.sendTask('retries', { args: [null] })).get()).rejects.toThrow(
+      'args[0]: an object of type Blob would arrive as {}',
+    );
     await worker.stop();
     expect(warningsIn(worker.output())).toEqual([
       'returns: an object of type Response in its result',
       'job: an object of type Response in its result',
       'part: an object of type Response in its result',
-      'retries: an object of type Blob in the arguments of a call',
+      'ignored: an object of type Response in its result',
     ]);
   },
 );
 
-test.each([false, true])('a sender warns once about an argument, and sends it (eager: %s)', async (taskAlwaysEager) => {
-  const lines: string[] = [];
+test.each([false, true])('a call with such an argument is refused (eager: %s)', async (taskAlwaysEager) => {
   const app = autoClose(new Celeriac('client', { brokerUrl: redis.freshDb(), taskAlwaysEager }));
-  app.configure({ logger: keepingLogger(lines) });
-  const task = app.task(`upload.${taskAlwaysEager}`, (_: unknown) => null);
-  for (const value of [{}, { file: new Blob(['a']) }, new Blob(['b'])]) await task.delay(value);
-  expect(warningsIn(lines.join('\n'))).toEqual([`${task.name}: an object of type Blob in the arguments of a call`]);
+  const task = app.task('upload', (_: unknown) => null);
+  await expect(task.delay({ form: new FormData() })).rejects.toThrow('.form: an object of type FormData would arrive');
+  expect(() => JSON.stringify(task.s(new FormData()))).toThrow('FormData would arrive as {}');
+  expect(await app.broker.command('DBSIZE')).toBe(0);
 });
 
 test('runTask has the warning about a result in its logs', async () => {

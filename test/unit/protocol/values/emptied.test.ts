@@ -3,6 +3,7 @@ import { expect, test } from '@jest/globals';
 import { dumps } from '../../../../src/protocol/serializers/json.ts';
 import { encodePayload } from '../../../../src/protocol/serializers/serializers.ts';
 import { warnIfEmptied } from '../../../../src/protocol/values/emptied.ts';
+import { refuseEmptied } from '../../../../src/protocol/values/encodable.ts';
 
 class Price {
   readonly #cents = 250;
@@ -47,6 +48,33 @@ test('values that lose nothing cause no warning', () => {
   const values = [{}, Object.create(null), runInNewContext('({})'), new Map(), new Date(0), new Point(), new Shown()];
   warnIfEmptied(task, 'its result', () => dumps(values));
   expect(task.lines).toEqual([]);
+});
+
+test.each(['json', 'msgpack', 'yaml', 'pickle'])('%s refuses an argument that would lose its data', (format) => {
+  class Secret {
+    readonly #text = 'a';
+    reveal(): string {
+      return this.#text;
+    }
+  }
+  class Discount extends Price {}
+  const platform = [new FormData(), new Response('a'), new Headers(), new URLSearchParams('a=1'), [1].values()];
+  for (const value of [...platform, new Price(), new Discount(), new Secret()])
+    expect(() => refuseEmptied(() => encodePayload({ value }, format))).toThrow(
+      /value\.value: .* would arrive as \{\}/u,
+    );
+  expect(dumps(new Price())).toBe('{}');
+});
+
+test('an instance without fields or getters is a valid argument', () => {
+  class Refresh {
+    describe(): string {
+      return 'refresh #1 in #fff';
+    }
+  }
+  expect(refuseEmptied(() => dumps([new Refresh(), Object.create(null), runInNewContext('({})')]))).toBe(
+    '[{}, {}, {}]',
+  );
 });
 
 test('a value that is refused, or encoded for another purpose, is not blamed on the next task', () => {
