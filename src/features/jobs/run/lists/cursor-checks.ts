@@ -1,26 +1,27 @@
 /** Finds cursors that a later run would not get back as they were. */
 import { types } from 'node:util';
 import { loads } from '../../../../protocol/serializers/json.ts';
+import { warnOnce, type ValueOwner } from '../../../../log/warn-once.ts';
 
-export interface CursorFlaws {
-  /** The class of a part of the cursor that is read back as another type. */
-  readonly changedType: string | null;
-  readonly warnings: readonly string[];
-}
-
-/** @param text - the cursor's stored form */
-export function flawsOf(cursor: unknown, text: string): CursorFlaws {
+/**
+ * Returns the class of a part of the cursor that is read back as another type, or null.
+ *
+ * @param text - the cursor's stored form
+ * @param hasProgress - true if the job has stored a cursor. It could not go on from there with another `cursorOf`
+ * @throws TypeError if the cursor contains a Date
+ */
+export function checkCursor(task: ValueOwner, cursor: unknown, text: string, hasProgress: boolean): string | null {
   const pairs = [...partsOf(cursor, loads(text))];
-  const changed = pairs.find(([given, stored]) => typeOf(given) !== typeOf(stored));
-  const changedType = changed === undefined ? null : typeOf(changed[0]);
-  const warnings: string[] = [];
-  if (changedType !== null) warnings.push(`processWithCursor: after a pause or retry, ${changeOf(changedType)}`);
-  if (pairs.some(([given]) => types.isDate(given)))
-    warnings.push(
-      'processWithCursor: the cursor contains a Date, which drops microseconds. If the database has them, as PostgreSQL does, ' +
-        'a later run skips or repeats rows. Select the time as text, and use that in cursorOf',
+  if (!hasProgress && pairs.some(([given]) => types.isDate(given)))
+    throw new TypeError(
+      'processWithCursor: the cursor contains a Date, which drops the microseconds of a database, so read would skip or repeat rows. ' +
+        'Select the time as text, and use that in cursorOf',
     );
-  return { changedType, warnings };
+  const changed = pairs.find(([given, stored]) => typeOf(given) !== typeOf(stored));
+  if (changed === undefined) return null;
+  const type = typeOf(changed[0]);
+  warnOnce(task, `processWithCursor: after a pause or retry, ${changeOf(type)}`);
+  return type;
 }
 
 export function nothingReadError(changedType: string): TypeError {

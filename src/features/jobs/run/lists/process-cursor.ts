@@ -3,9 +3,8 @@
  * the cursors of the finished items beyond it.
  */
 import { dumps, EncodedJson } from '../../../../protocol/serializers/json.ts';
-import { warnOnce } from '../../../../log/warn-once.ts';
-import { flawsOf, nothingReadError } from './cursor-checks.ts';
-import { ItemLoop, type LoopPorts } from './item-loop.ts';
+import { checkCursor, nothingReadError } from './cursor-checks.ts';
+import { BARRIER, ItemLoop, type LoopPorts } from './item-loop.ts';
 import type { StatefulEach } from './process-items.ts';
 import { SharedState } from './shared-state.ts';
 
@@ -20,11 +19,14 @@ const MAX_ITEMS_AHEAD = 1000;
 export interface CursorSource<Item, Cursor> {
   /** The cursor before the first item, such as 0. */
   readonly start: Cursor;
-  /** Yields all items after the cursor, in order. It is called once in each run. */
+  /**
+   * Returns the items after the cursor, in order. An array may be one page: when its items have finished, `read` is
+   * called again, until it brings nothing new. Any other iterable must yield all items.
+   */
   readonly read: (
     after: Cursor,
   ) => AsyncIterable<Item> | Iterable<Item> | PromiseLike<AsyncIterable<Item> | Iterable<Item>>;
-  /** Returns an item's position, which must be serializable and differ from that of every other item. */
+  /** Returns an item's position, which must be serializable, contain no `Date`, and differ from that of every other item. */
   readonly cursorOf: (item: Item) => Cursor;
 }
 
@@ -105,25 +107,36 @@ export async function processCursor<Item, Cursor, State>(
     });
   }
 
-  async function* entries(): AsyncGenerator<Entry<Item>> {
-    let index = processed;
-    let previous: string | undefined;
-    for await (const item of await source.read(resumePoint(source, saved))) {
-      const own = source.cursorOf(item);
-      const text = dumps(own);
-      if (text === 'null') throw new TypeError(`processWithCursor: cursorOf returned nothing for item ${index + 1}`);
-      if (text === previous) throw duplicateError((duplicate = text));
-      if (previous === undefined) {
-        const flaws = flawsOf(own, text);
-        changedType = flaws.changedType;
-        for (const warning of flaws.warnings) warnOnce(ports.task, warning);
+  async function* entries(): AsyncGenerator<Entry<Item> | typeof BARRIER> {
+    const first = processed;
+    let index = first;
+    let after = resumePoint(source, saved);
+    // A query for unsent rows ignores the cursor, and so returns a row that has bounced in every page.
+    let lastPage = new Set<string>();
+    for (;;) {
+      const items = await source.read(after);
+      const page = Array.isArray(items) ? new Set<string>() : undefined;
+      const firstOfPage = index;
+      let previous: string | undefined;
+      for await (const item of items) {
+        const own = source.cursorOf(item);
+        const text = dumps(own);
+        if (text === 'null') throw new TypeError(`processWithCursor: cursorOf returned nothing for item ${index + 1}`);
+        if (text === previous) throw duplicateError((duplicate = text));
+        if (index === first) changedType = checkCursor(ports.task, own, text, first + skipped.size > 0);
+        previous = text;
+        page?.add(text);
+        if (lastPage.has(text)) continue;
+        after = own;
+        yield { item, index: index++, cursor: text };
       }
-      previous = text;
-      yield { item, index: index++, cursor: text };
+      if (page === undefined || index === firstOfPage) break;
+      lastPage = page;
+      yield BARRIER;
     }
     // Sources such as `readline` end quietly when their signal aborts.
     ports.signal.throwIfAborted();
-    if (previous === undefined && changedType !== null && cursor !== undefined) throw nothingReadError(changedType);
+    if (index === first && changedType !== null && cursor !== undefined) throw nothingReadError(changedType);
   }
 
   await loop.run(entries(), {

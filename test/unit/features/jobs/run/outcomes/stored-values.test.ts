@@ -46,7 +46,6 @@ describe('a cursor that is stored as another type', () => {
 });
 
 test.each<[unknown, string[]]>([
-  [[new Date(1), 1], ['microseconds']],
   [{ after: [new URL('https://example.com')] }, ['URL']],
   [['2026-01-02', 1n, Buffer.from('a'), { id: null }], []],
 ])('the cursor %p causes the warnings %p', async (cursor, expected) => {
