@@ -4,6 +4,7 @@
  */
 import { getSystemErrorMap } from 'node:util';
 import { identifyClass, identifyError, type ClassIdentity } from '../../protocol/values/error-identity.ts';
+import { readLibraryError } from './library-errors.ts';
 
 /** These match every thrown value, because each reaches Python as an Exception. */
 const ROOTS = ['Exception', 'BaseException'];
@@ -109,7 +110,8 @@ function* namesOf(thrown: unknown): Generator<string> {
     }
     prototype = Object.getPrototypeOf(prototype) as object | null;
   }
-  yield* builtinNames(systemErrorName(thrown));
+  const { inner, names } = readLibraryError(thrown);
+  for (const name of [systemErrorName(inner), ...names]) yield* builtinNames(name);
 }
 
 /** Returns the names of a Python class: `Hook.Missing`, `Missing` and `shop.models.Hook.Missing`. */

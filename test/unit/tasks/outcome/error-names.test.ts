@@ -72,6 +72,39 @@ test.each<[what: string, thrown: unknown, matches: string[], misses: string[]]>(
   expect(names.filter((name) => isOneOf(thrown, [name]))).toEqual([...always, ...matches]);
 });
 
+const fetchError = (cause: Error): Error => new TypeError('fetch failed', { cause });
+const ofDrizzle = (cause: Error): Error =>
+  Object.assign(new Error('Failed query: select 1\nparams: ', { cause }), { query: 'select 1', params: [] });
+const ofSequelize = (original: Error): Error =>
+  Object.assign(new Error('x'), { name: 'SequelizeDatabaseError', original });
+const ofPrisma = (code: string, cause = {}): Error =>
+  coded(code, { name: 'PrismaClientKnownRequestError', meta: { driverAdapterError: { cause } } });
+const [down, deadlock] = [coded('ECONNREFUSED', refused), coded('40P01', { severity: 'ERROR' })];
+const duplicate = coded('23505', { severity: 'ERROR' });
+const [CONNECTION, OPERATIONAL] = ['ConnectionError', 'OperationalError'];
+
+// The shapes are those of Drizzle 0.45, Sequelize 6 and Prisma 7. integration/worker/library-errors.test.ts has real errors.
+test.each<[what: string, thrown: Error, names: string[]]>([
+  ['an unknown host in fetch', fetchError(coded('ENOTFOUND', { syscall: 'getaddrinfo' })), [CONNECTION]],
+  ['an invalid header in fetch', fetchError(coded('UND_ERR_INVALID_ARG')), []],
+  ['an outage in Drizzle', ofDrizzle(down), [CONNECTION, OPERATIONAL]],
+  ['a deadlock in Drizzle', ofDrizzle(deadlock), [OPERATIONAL]],
+  ['a duplicate in Drizzle', ofDrizzle(duplicate), []],
+  ['a lost connection in Sequelize', ofSequelize(new Error('Connection terminated unexpectedly')), [OPERATIONAL]],
+  ['a duplicate in Sequelize', ofSequelize(duplicate), []],
+  ['an outage in Prisma', ofPrisma('P1001'), [CONNECTION, OPERATIONAL]],
+  ["an outage in Prisma's raw query", ofPrisma('P2010', { kind: 'DatabaseNotReachable' }), [CONNECTION, OPERATIONAL]],
+  ['a deadlock in Prisma', ofPrisma('P2034'), [OPERATIONAL]],
+  ['a shutdown in Prisma', ofPrisma('P2039', { kind: 'postgres', originalCode: '57P01' }), [OPERATIONAL]],
+  ['a duplicate in Prisma', ofPrisma('P2002', { kind: 'UniqueConstraintViolation', originalCode: '23505' }), []],
+  ['an outage in an HTTP client', coded('ECONNREFUSED', { ...refused, name: 'AxiosError' }), [CONNECTION]],
+  ["an app's error around fetch", new Error('no rates', { cause: fetchError(down) }), []],
+  ["an app's TypeError around a socket's", new TypeError('no rates', { cause: down }), []],
+  ["an app's error around a deadlock", new DatabaseError('not saved', { cause: ofDrizzle(deadlock) }), []],
+])("Python's names for %s", (_, thrown, names) => {
+  expect([CONNECTION, OPERATIONAL].filter((name) => isOneOf(thrown, [name]))).toEqual(names);
+});
+
 test('a revoked proxy or an endless prototype chain matches Exception, but not a specific error name', () => {
   const { proxy: revoked, revoke } = Proxy.revocable({}, {});
   revoke();

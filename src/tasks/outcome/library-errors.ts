@@ -1,0 +1,88 @@
+/**
+ * Recognizes the errors of fetch and of database libraries for which Python has a standard name. They are told by their
+ * shape, because the libraries belong to the app. The `cause` of any other error is never read: an app that wraps an
+ * error has decided what it means.
+ */
+import { identifyError } from '../../protocol/values/error-identity.ts';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** The codes with which fetch rejects a request that can never be sent. A redirect loop has no code at all. */
+const BAD_REQUESTS = /^(?:ERR_INVALID_|UND_ERR_(?:INVALID_|NOT_SUPPORTED|REQ_))/u;
+
+/** The SQLSTATE classes of psycopg's OperationalError, such as 08 (connection), 40 (deadlock) and 57 (shutdown). */
+const POSTGRESQL_STATES = /^(?:08|2[78]|40|5[34578]|F0|HV)\w{3}$/u;
+
+/** Too many connections, a refused login, a shutdown, a lock timeout, a deadlock, a failover, or a killed query or connection. */
+const MYSQL_NUMBERS: ReadonlySet<unknown> = new Set([1040, 1045, 1053, 1205, 1213, 1290, 1317, 1927, 1969, 3024, 4031]);
+
+/** The codes of a lost connection in Node.js, postgres.js and mysql2. */
+const LOST_CODES = /^(?:ECONN[A-Z]+|EPIPE|ETIMEDOUT|CONNECTION_CLOSED|CONNECT_TIMEOUT|PROTOCOL_CONNECTION_LOST)$/u;
+
+/** pg and mysql2 give these errors no code. */
+const LOST_MESSAGES: ReadonlySet<unknown> = new Set([
+  'Connection terminated unexpectedly',
+  'Connection terminated due to connection timeout',
+  'Client has encountered a connection error and is not queryable',
+  'timeout expired',
+  'timeout exceeded when trying to connect',
+  "Can't add new command when connection is in closed state",
+]);
+
+/** Prisma's codes, and the kinds of its driver adapters, for a server that is unreachable or has closed the connection. */
+const PRISMA_LOST = /^(?:P1001|P1017|DatabaseNotReachable|ConnectionClosed)$/u;
+/** The same for a refused login, a timeout, too many connections and a deadlock. */
+const PRISMA_OPERATIONAL = /^(?:P100[028]|P2024|P203[47]|SocketTimeout|TransactionWriteConflict)$/u;
+
+/** Returns the error inside the wrappers of fetch, Drizzle, Prisma and Sequelize, and Python's names for the failure. */
+export function readLibraryError(thrown: object): { readonly inner: object; readonly names: readonly string[] } {
+  const error = thrown as Fields;
+  const { name, message } = error;
+  if (name === 'TypeError' && (message === 'fetch failed' || message === 'terminated')) {
+    const inner = fieldsOf(error['cause']);
+    const isOfNetwork = typeof inner['code'] === 'string' && !BAD_REQUESTS.test(inner['code']);
+    return { inner, names: isOfNetwork ? ['ConnectionError'] : [] };
+  }
+  if (String(name).startsWith('PrismaClient')) return { inner: error, names: prismaNames(error) };
+  const inner = fieldsOf(unwrapped(error));
+  return { inner, names: isOperational(inner) ? ['OperationalError'] : [] };
+}
+
+function unwrapped(error: Fields): unknown {
+  if (String(error['name']).startsWith('Sequelize')) return error['original'];
+  // Drizzle's error sets no name, and a bundler may rename its class.
+  return 'params' in error && String(error['message']).startsWith('Failed query: ') ? error['cause'] : error;
+}
+
+function isOperational(error: Fields): boolean {
+  const { code, errno, message, severity, sqlState, syscall } = error;
+  // After a FATAL error, PostgreSQL closes the connection.
+  if (typeof severity === 'string' && typeof code === 'string')
+    return severity === 'FATAL' || POSTGRESQL_STATES.test(code);
+  if (typeof sqlState === 'string') return MYSQL_NUMBERS.has(errno);
+  // A driver passes on the error of its socket as it is. HTTP clients, such as axios and got, have classes of their own.
+  if (!['Error', 'AggregateError'].includes(identifyError(error).excType)) return false;
+  return (
+    syscall === 'connect' || syscall === 'getaddrinfo' || LOST_CODES.test(String(code)) || LOST_MESSAGES.has(message)
+  );
+}
+
+function prismaNames({ name, code, errorCode, meta }: Fields): string[] {
+  // A raw query has one code for every failure, and the database's own is among the details.
+  const { kind, originalCode = fieldsOf(meta)['code'] } = fieldsOf(
+    fieldsOf(fieldsOf(meta)['driverAdapterError'])['cause'],
+  );
+  const codes = [code, errorCode, kind].map(String);
+  if (codes.some((each) => PRISMA_LOST.test(each) || LOST_CODES.test(each)))
+    return ['OperationalError', 'ConnectionError'];
+  const isMatch =
+    name === 'PrismaClientInitializationError' ||
+    codes.some((each) => PRISMA_OPERATIONAL.test(each)) ||
+    POSTGRESQL_STATES.test(String(originalCode)) ||
+    MYSQL_NUMBERS.has(Number(originalCode));
+  return isMatch ? ['OperationalError'] : [];
+}
+
+function fieldsOf(value: unknown): Fields {
+  return typeof value === 'object' && value !== null ? (value as Fields) : {};
+}
