@@ -1,6 +1,6 @@
 /**
- * Generates docs/settings.md from the table of settings. `npm run docs` writes it, and a test checks that it is
- * current. The checks of released versions read this page, so its path and row format must not change.
+ * Generates docs/reference/settings.md from the table of settings. `npm run docs` writes it, and a test checks that it is
+ * current.
  */
 import {
   camelCase,

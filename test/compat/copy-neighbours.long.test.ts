@@ -1,31 +1,26 @@
-/** Workers of 1.3.1 and current ones take turns on the calls and copies of a job. A queue decides which one gets a message. */
-import { beforeAll, describe, expect, test } from '@jest/globals';
-import { copyFileSync } from 'node:fs';
+/** Workers of 1.4.6 and current ones take turns on the calls and copies of a job. A queue decides which one gets a message. */
+import { beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { STANDARD_KEYS as keys } from '../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, JobManager } from '../../src/index.ts';
 import { autoClose, useRedis } from '../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../support/processes.ts';
-import { releasedCheckout, whyNotReleased } from '../support/released.ts';
+import { describeWithRelease, releasedApp } from '../support/released.ts';
 import { makeDue } from '../support/time-passes.ts';
 import { until } from '../support/until.ts';
 
 type Side = 'old' | 'new';
 
-const RELEASE = '054f7bd';
 const MODULE = join(import.meta.dirname, 'lib', 'copy-tasks.mjs');
 const server = useRedis();
 
-((await whyNotReleased(RELEASE)) === undefined ? describe : describe.skip)('beside a worker of 1.3.1', () => {
+describeWithRelease('beside a worker of 1.4.6', () => {
   let app: Celeriac;
   let manager: JobManager;
   let workers: Record<Side, RunningWorker>;
 
   beforeAll(async () => {
-    const checkout = await releasedCheckout(RELEASE);
-    // There, `celeriac` is the released package.
-    const oldModule = join(checkout, 'copy-tasks.mjs');
-    copyFileSync(MODULE, oldModule);
+    const released = await releasedApp(MODULE);
     const broker = server.freshDb();
     app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker }));
     manager = autoClose(new JobManager(app));
@@ -34,7 +29,7 @@ const server = useRedis();
       env: { SIDE: side },
     });
     const [old, current] = await Promise.all([
-      startWorker({ broker }, { checkout, app: oldModule, ...optionsOf('old', 'old') }),
+      startWorker({ broker }, { ...released, ...optionsOf('old', 'old') }),
       startWorker({ broker }, { app: MODULE, ...optionsOf('new', 'new,handed') }),
     ]);
     workers = { old, new: current };
@@ -82,17 +77,16 @@ const server = useRedis();
     expect(await runs(id)).toEqual([first]);
   });
 
-  test('the end mark of an earlier call does not let a copy run beside the retry of a call that 1.3.1 has started', async () => {
+  test('a copy does not run beside the retry of a second call that 1.4.6 has started', async () => {
     await send('flaky', 'stale', 'new');
     await ends('stale', 1);
-    const mark = await record('stale', 'HGET', 'outcome');
-    expect(mark).toMatch(/^finished /);
+    expect(await record('stale', 'HGET', 'outcome')).toMatch(/^finished /);
     await send('flaky', 'stale', 'old');
     await waits('stale');
     // Until the first attempt is acknowledged, that alone would stop the copy.
     const [, tag] = JSON.parse((await record('stale', 'HGET', 'carrier')) as string) as [string, string];
     await until('the ack', async () => (await app.broker.command('HEXISTS', 'unacked', tag)) === 0);
-    expect(await record('stale', 'HGET', 'outcome')).toBe(mark);
+    expect(await record('stale', 'HGET', 'outcome')).toBeNull();
 
     await send('flaky', 'stale', 'new');
     // It is not taken for a new call.
@@ -103,7 +97,7 @@ const server = useRedis();
     expect((await runs('stale')).slice(0, 3)).toEqual(['new', 'old', 'old']);
   });
 
-  test('1.3.1 runs a new call that a current worker has parked', async () => {
+  test('1.4.6 runs a new call that a current worker has parked', async () => {
     const id = 'parked';
     const approve = async (run: number) => {
       await waits(id);
@@ -140,13 +134,15 @@ const server = useRedis();
     expect(await runs(id)).toEqual(['new', 'new', 'old']);
   });
 
-  test('1.3.1 takes an expired id for cancelled, and a current worker still runs the next call', async () => {
-    await send('plain', 'expired', 'new', { expires: new Date(0) });
-    await until('the expiry', async () => (await record('expired', 'HGET', 'ended')) === '1');
-    await send('plain', 'expired', 'old');
-    await says('old', 'Discarding revoked task: plain[expired]');
-    await send('plain', 'expired', 'new');
-    await ends('expired', 1);
-    expect(await runs('expired')).toEqual(['new']);
+  test.each<[Side, Side]>([
+    ['old', 'new'],
+    ['new', 'old'],
+  ])('a call expires on the %s worker, and the %s one runs the next call of its id', async (first, second) => {
+    const id = `expired-${first}`;
+    await send('plain', id, first, { expires: new Date(0) });
+    await ends(id, 0);
+    await send('plain', id, second);
+    await ends(id, 1);
+    expect(await runs(id)).toEqual([second]);
   });
 });

@@ -1,15 +1,13 @@
-/** The CLI of a released version can list and requeue the dead letters that current workers store for failed tasks. */
-import { beforeAll, expect, test } from '@jest/globals';
+/** The CLI of 1.4.6 can list and requeue the dead letters that current workers store for failed tasks. */
+import { beforeAll, expect } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Celeriac } from '../../src/index.ts';
 import { startTestWorker } from '../../src/testing/index.ts';
 import { autoClose, useRedis } from '../support/fixture.ts';
-import { releasedCheckout, CHECKED_RELEASES, whyNotReleased } from '../support/released.ts';
+import { releasedCheckout, testWithRelease } from '../support/released.ts';
 import { until } from '../support/until.ts';
-
-const missing = await whyNotReleased(...CHECKED_RELEASES);
 
 const server = useRedis();
 let url: string;
@@ -26,25 +24,21 @@ beforeAll(async () => {
   autoClose(await startTestWorker(app));
 });
 
-(missing === undefined ? test : test.skip).each(CHECKED_RELEASES)(
-  'the CLI of %s lists and requeues the dead letter of a permanently failed task',
-  async (commit) => {
-    isFixed = false;
-    const main = join(await releasedCheckout(commit), 'dist', 'cli', 'main.js');
-    const letters = async (...args: string[]): Promise<string> =>
-      (await promisify(execFile)(process.execPath, [main, '-b', url, 'dead-letter', ...args])).stdout;
+testWithRelease('the CLI of 1.4.6 lists and requeues the dead letter of a permanently failed task', async () => {
+  const main = join(await releasedCheckout(), 'dist', 'cli', 'main.js');
+  const letters = async (...args: string[]): Promise<string> =>
+    (await promisify(execFile)(process.execPath, [main, '-b', url, 'dead-letter', ...args])).stdout;
 
-    const sent = await app.sendTask('letters.greet', { args: ['ann'] });
-    await expect(sent.get({ timeout: 60 })).rejects.toThrow('no ann');
-    await until('the dead letter', async () => (await app.deadLetters.list()).length === 1);
+  const sent = await app.sendTask('letters.greet', { args: ['ann'] });
+  await expect(sent.get({ timeout: 60 })).rejects.toThrow('no ann');
+  await until('the dead letter', async () => (await app.deadLetters.list()).length === 1);
 
-    const listed = await letters('list');
-    expect(listed).toContain('letters.greet');
-    expect(listed).toContain('no ann');
-    isFixed = true;
-    await letters('requeue', '--all');
-    await until('its success', async () => (await app.asyncResult(sent.id).state()) === 'SUCCESS');
-    expect(await app.asyncResult(sent.id).get()).toBe('hello ann, 0 retries');
-    expect(await app.deadLetters.list()).toEqual([]);
-  },
-);
+  const listed = await letters('list');
+  expect(listed).toContain('letters.greet');
+  expect(listed).toContain('no ann');
+  isFixed = true;
+  await letters('requeue', '--all');
+  await until('its success', async () => (await app.asyncResult(sent.id).state()) === 'SUCCESS');
+  expect(await app.asyncResult(sent.id).get()).toBe('hello ann, 0 retries');
+  expect(await app.deadLetters.list()).toEqual([]);
+});

@@ -1,34 +1,28 @@
 /** A worker dies after a job's replacement, and one of another release recovers the old message. */
 import { expect, test } from '@jest/globals';
-import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, JobManager } from '../../src/index.ts';
 import { autoClose, useRedis } from '../support/fixture.ts';
 import { startWorker } from '../support/processes.ts';
-import { releasedCheckout, whyNotReleased } from '../support/released.ts';
+import { RELEASE, releasedApp, whyNotReleased } from '../support/released.ts';
 import { endLeases } from '../support/time-passes.ts';
 import { until } from '../support/until.ts';
 
-const COMMITS: Record<string, string> = { '1.3.2': 'e7a9ab2', '1.3.3': '222c2f3' };
+const COMMITS: Record<string, string> = { '1.3.2': 'e7a9ab2', '1.3.3': '222c2f3', '1.4.6': RELEASE };
 const MODULE = join(import.meta.dirname, 'lib', 'replacing-tasks.mjs');
 const server = useRedis();
 
-async function codeOf(version: string) {
-  if (version === 'current') return { app: MODULE };
-  const checkout = await releasedCheckout(COMMITS[version] as string);
-  // There, `celeriac` is the released package.
-  const app = join(checkout, 'replacing-tasks.mjs');
-  copyFileSync(MODULE, app);
-  return { checkout, app };
-}
+const codeOf = async (version: string) =>
+  version === 'current' ? { app: MODULE } : releasedApp(MODULE, COMMITS[version]);
 
 ((await whyNotReleased(...Object.values(COMMITS))) === undefined ? test : test.skip).each([
-  ['another task', 'current', '1.3.2', ''],
-  ['a chain', 'current', '1.3.2', ''],
-  ['its own task', 'current', '1.3.2', ''],
+  ['another task', 'current', '1.4.6', ''],
+  ['a chain', 'current', '1.4.6', ''],
+  ['its own task', 'current', '1.4.6', 'celery'],
+  ['another task', '1.4.6', 'current', 'celery'],
+  ['its own task', '1.4.6', 'current', ''],
+  // Stored data that no dump has: what a worker of format 10 or 11 leaves if it dies here.
   ['its own task', '1.3.2', 'current', ''],
-  ['another task', 'current', '1.3.3', ''],
-  // The mark of 1.3.3 lacks the queue.
   ['another task', '1.3.3', 'current', 'celery'],
   ['its own task', '1.3.3', 'current', 'celery'],
 ])('a job replaced with %s on %s does not start over on %s (exchange "%s")', async (shape, first, next, exchange) => {

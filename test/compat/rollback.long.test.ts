@@ -1,21 +1,20 @@
-/** Worker, beat and manager go back to 1.1.0 or 1.0.0, over the data that the current ones have written. */
-import { beforeAll, describe, expect, test } from '@jest/globals';
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+/** Worker, beat and manager go back to 1.4.6, over the data that the current ones have written. */
+import { beforeAll, expect, test } from '@jest/globals';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { testPort } from '../support/channel.ts';
 import { tempFolder, useRedis } from '../support/fixture.ts';
 import { launch, type RunningWorker } from '../support/processes.ts';
-import { releasedCheckout, whyNotReleased } from '../support/released.ts';
+import { describeWithRelease, releasedApp } from '../support/released.ts';
 import { until } from '../support/until.ts';
 
-const [V1_0, V1_1] = ['a89ae09', 'ffc54dd'];
 const KEY = 'key-of-the-admin-0001';
 const root = join(import.meta.dirname, '..', '..');
 const APP = join(root, 'test', 'fixtures', 'apps', 'rolled-back.mjs');
 
-const missing = await whyNotReleased(V1_0);
 const server = useRedis();
 
+type Version = '1.4.6' | 'current';
 type Body = Readonly<Record<string, unknown>>;
 
 class Deployment {
@@ -24,11 +23,8 @@ class Deployment {
   readonly folder = tempFolder();
   #api = '';
 
-  /** @param commit - a release, or null for this checkout */
-  async start(commit: string | null, args: readonly string[], ready: RegExp): Promise<RunningWorker> {
-    const checkout = commit === null ? root : await releasedCheckout(commit);
-    const app = commit === null ? APP : join(checkout, 'rolled-back.mjs');
-    if (commit !== null) copyFileSync(APP, app);
+  async start(version: Version, args: readonly string[], ready: RegExp): Promise<RunningWorker> {
+    const { checkout, app } = version === 'current' ? { checkout: root, app: APP } : await releasedApp(APP);
     const env = {
       ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CELERIAC_'))),
       ...{ INTEROP_BROKER: this.url, FOLDER: this.folder },
@@ -38,23 +34,23 @@ class Deployment {
   }
 
   /** Starts a beat, and waits until it has sent its task twice. */
-  async startBeat(commit: string | null): Promise<RunningWorker> {
+  async startBeat(version: Version): Promise<RunningWorker> {
     const ticks = async (): Promise<number> => Number(await this.redis.command('LLEN', 'ticks'));
     const before = await ticks();
-    const beat = await this.start(commit, ['beat', '-l', 'info'], /Starting/u);
+    const beat = await this.start(version, ['beat', '-l', 'info'], /Starting/u);
     await until('the beat sends, or fails', async () => (await ticks()) > before + 1 || /ERROR/u.test(beat.output()));
     expect(beat.output()).not.toMatch(/ERROR|start over/u);
     return beat;
   }
 
-  async startManager(commit: string | null): Promise<RunningWorker> {
-    const manager = await this.start(commit, ['manager', '--port', '0'], / ready at \S+\s/u);
+  async startManager(version: Version): Promise<RunningWorker> {
+    const manager = await this.start(version, ['manager', '--port', '0'], / ready at \S+\s/u);
     this.#api = `${/ ready at (http:\/\/[\d.:]+)/u.exec(manager.output())?.[1]}/api/v1`;
     return manager;
   }
 
-  startWorker(commit: string | null, queues: string): Promise<RunningWorker> {
-    return this.start(commit, ['worker', '-l', 'info', '-E', '--without-mingle', '-Q', queues], / ready\./u);
+  startWorker(version: Version, queues: string): Promise<RunningWorker> {
+    return this.start(version, ['worker', '-l', 'info', '-E', '--without-mingle', '-Q', queues], / ready\./u);
   }
 
   async ask(path: string, body?: object): Promise<Body> {
@@ -78,80 +74,79 @@ class Deployment {
   }
 }
 
-(missing === undefined ? describe : describe.skip)('a rollback', () => {
-  test('to 1.0.0 leaves a schedule file from which its beat sends', async () => {
-    const deployment = new Deployment();
-    for (const commit of [null, V1_0]) expect(await (await deployment.startBeat(commit)).stop()).toBe(0);
+describeWithRelease('a rollback to 1.4.6', () => {
+  const ids: Record<string, unknown> = {};
+  let deployment: Deployment;
+  let released: RunningWorker[];
+  const marks = (name: string): string[] =>
+    readFileSync(join(deployment.folder, 'marks'), 'utf8')
+      .split('\n')
+      .filter((line) => line === name);
+
+  beforeAll(async () => {
+    deployment = new Deployment();
+    const [worker, ...others] = await Promise.all([
+      deployment.startWorker('current', 'celery'),
+      deployment.startManager('current'),
+      deployment.startBeat('current'),
+    ]);
+    const create = async (name: string): Promise<unknown> =>
+      (ids[name] = (await deployment.ask('/jobs', { task_name: name })).job_id);
+    await create('waited');
+    await deployment.reaches(await create('finishes'), 'completed');
+    await deployment.reaches(await create('fails'), 'failed');
+    await create('pauses');
+    await until('its list has begun', async () =>
+      JSON.stringify((await deployment.ask(`/jobs/${String(ids['pauses'])}`))['steps'] ?? []).includes('"list"'),
+    );
+    await deployment.ask(`/jobs/${String(ids['pauses'])}/pause`, {});
+    await deployment.reaches(ids['pauses'], 'paused');
+    await deployment.reaches(ids['waited'], 'completed');
+    for (const name of ['calls', 'approved']) await create(name);
+    await until('both wait', async () => (await deployment.redis.command('ZCARD', 'celeriac:parked:celery')) === 2);
+    expect(await worker.stop()).toBe(0);
+    await create('queued');
+    expect(await Promise.all(others.map((each) => each.stop()))).toEqual([0, 0]);
+
+    writeFileSync(join(deployment.folder, 'rolled-back'), '');
+    released = await Promise.all([
+      deployment.startWorker('1.4.6', 'celery,later'),
+      deployment.startManager('1.4.6'),
+      deployment.startBeat('1.4.6'),
+    ]);
+  }, 300_000);
+
+  test('shows the jobs that have ended, and the history', async () => {
+    expect(await deployment.ask(`/jobs/${String(ids['finishes'])}`)).toMatchObject({ result: 'done' });
+    expect(await deployment.ask(`/jobs/${String(ids['waited'])}`)).toMatchObject({ status: 'completed', result: 42 });
+    expect(await deployment.ask('/jobs')).toMatchObject({ total: Object.keys(ids).length });
+    expect(JSON.stringify(await deployment.ask(`/history/tasks/${String(ids['fails'])}`))).toContain('not yet');
+    await deployment.ask('/cluster/warnings');
   });
 
-  describe('to 1.1.0', () => {
-    const ids: Record<string, unknown> = {};
-    let deployment: Deployment;
-    let released: RunningWorker[];
-    const marks = (name: string): string[] =>
-      readFileSync(join(deployment.folder, 'marks'), 'utf8')
-        .split('\n')
-        .filter((line) => line === name);
+  test.each(['queued', 'calls'])('finishes the job "%s", and repeats no step', async (name) => {
+    expect(await deployment.reaches(ids[name], 'completed')).toMatchObject({ result: 'done' });
+    expect(marks(name)).toHaveLength(1);
+  });
 
-    beforeAll(async () => {
-      deployment = new Deployment();
-      const [worker, ...others] = await Promise.all([
-        deployment.startWorker(null, 'celery'),
-        deployment.startManager(null),
-        deployment.startBeat(null),
-      ]);
-      const create = async (name: string): Promise<unknown> =>
-        (ids[name] = (await deployment.ask('/jobs', { task_name: name })).job_id);
-      await create('waited');
-      await deployment.reaches(await create('finishes'), 'completed');
-      await deployment.reaches(await create('fails'), 'failed');
-      await create('pauses');
-      await until('its list has begun', async () =>
-        JSON.stringify((await deployment.ask(`/jobs/${String(ids['pauses'])}`))['steps'] ?? []).includes('"list"'),
-      );
-      await deployment.ask(`/jobs/${String(ids['pauses'])}/pause`, {});
-      await deployment.reaches(ids['pauses'], 'paused');
-      await deployment.reaches(ids['waited'], 'completed');
-      await create('calls');
-      await until('it waits', async () => (await deployment.redis.command('ZCARD', 'celeriac:parked:celery')) === 1);
-      expect(await worker.stop()).toBe(0);
-      await create('queued');
-      expect(await Promise.all(others.map((each) => each.stop()))).toEqual([0, 0]);
+  test('gives a value to the job that waits for it, and repeats no step', async () => {
+    await deployment.ask(`/jobs/${String(ids['approved'])}/values`, { name: 'approval', value: 'done' });
+    expect(await deployment.reaches(ids['approved'], 'completed')).toMatchObject({ result: 'done' });
+    expect(marks('approved')).toHaveLength(1);
+  });
 
-      writeFileSync(join(deployment.folder, 'rolled-back'), '');
-      released = await Promise.all([
-        deployment.startWorker(V1_1, 'celery,later'),
-        deployment.startManager(V1_1),
-        deployment.startBeat(V1_1),
-      ]);
-    }, 300_000);
+  test.each(['fails', 'pauses'])('resumes the job "%s", and repeats no step', async (name) => {
+    const resumed = await deployment.ask(`/jobs/${String(ids[name])}/resume`, {});
+    expect(await deployment.reaches(resumed['new_job_id'], 'completed')).toMatchObject({ result: 'done' });
+    expect(marks(name)).toHaveLength(1);
+  });
 
-    test('shows the jobs that have ended, and the history', async () => {
-      expect(await deployment.ask(`/jobs/${String(ids['finishes'])}`)).toMatchObject({ result: 'done' });
-      expect(await deployment.ask(`/jobs/${String(ids['waited'])}`)).toMatchObject({ status: 'completed', result: 42 });
-      expect(await deployment.ask('/jobs')).toMatchObject({ total: Object.keys(ids).length });
-      expect(JSON.stringify(await deployment.ask(`/history/tasks/${String(ids['fails'])}`))).toContain('not yet');
-      await deployment.ask('/cluster/warnings');
-    });
-
-    test.each(['queued', 'calls'])('finishes the job "%s", and repeats no step', async (name) => {
-      expect(await deployment.reaches(ids[name], 'completed')).toMatchObject({ result: 'done' });
-      expect(marks(name)).toHaveLength(1);
-    });
-
-    test.each(['fails', 'pauses'])('resumes the job "%s", and repeats no step', async (name) => {
-      const resumed = await deployment.ask(`/jobs/${String(ids[name])}/resume`, {});
-      expect(await deployment.reaches(resumed['new_job_id'], 'completed')).toMatchObject({ result: 'done' });
-      expect(marks(name)).toHaveLength(1);
-    });
-
-    test('logs no error, leaves no message behind, and counts the runs of both beats', async () => {
-      expect(await Promise.all(released.map((each) => each.stop()))).toEqual([0, 0, 0]);
-      expect(released.map((each) => each.output()).join('')).not.toMatch(/ERROR|CRITICAL/u);
-      expect(await deployment.redis.command('EXISTS', 'celery', 'later', 'unacked', 'celeriac:quarantine')).toBe(0);
-      expect(JSON.parse(readFileSync(join(deployment.folder, 'schedule'), 'utf8'))).toMatchObject({
-        entries: { tick: { totalRunCount: await deployment.redis.command('LLEN', 'ticks') } },
-      });
+  test('logs no error, leaves no message behind, and counts the runs of both beats', async () => {
+    expect(await Promise.all(released.map((each) => each.stop()))).toEqual([0, 0, 0]);
+    expect(released.map((each) => each.output()).join('')).not.toMatch(/ERROR|CRITICAL/u);
+    expect(await deployment.redis.command('EXISTS', 'celery', 'later', 'unacked', 'celeriac:quarantine')).toBe(0);
+    expect(JSON.parse(readFileSync(join(deployment.folder, 'schedule'), 'utf8'))).toMatchObject({
+      entries: { tick: { totalRunCount: await deployment.redis.command('LLEN', 'ticks') } },
     });
   });
 });

@@ -1,6 +1,6 @@
-/** Current workers share unique keys with workers of each release that has `unique`, as during an upgrade. */
+/** Current workers share unique keys with workers of 1.4.6, as during an upgrade. */
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import { copyFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { Celeriac, type AsyncResult } from '../../src/index.ts';
@@ -8,18 +8,15 @@ import type { RedisPort } from '../../src/redis/base/port.ts';
 import { testPort } from '../support/channel.ts';
 import { autoClose, tempFolder, useRedis } from '../support/fixture.ts';
 import { startWorker } from '../support/processes.ts';
-import { releasedCheckout, releasesSince, whyNotReleased } from '../support/released.ts';
+import { describeWithRelease, releasedApp } from '../support/released.ts';
 import { linesOf } from '../support/run-lines.ts';
 import { makeDue } from '../support/time-passes.ts';
 import { until } from '../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', 'fixtures', 'apps', 'limits.mjs');
-/** The first release has no unique tasks. */
-const WITH_UNIQUE = releasesSince('04f51eb');
 const keys = new BrokerKeys();
-const missing = await whyNotReleased(...WITH_UNIQUE);
 
-(missing === undefined ? describe : describe.skip).each(WITH_UNIQUE)('unique tasks beside a worker of %s', (commit) => {
+describeWithRelease('unique tasks beside a worker of 1.4.6', () => {
   const server = useRedis();
   let redis: RedisPort;
   let client: Celeriac;
@@ -33,11 +30,10 @@ const missing = await whyNotReleased(...WITH_UNIQUE);
     // The client takes the unique key of these tasks when it sends them. It sends the others as a Python program would.
     for (const task of ['unique.skip', 'unique.after', 'unique.retries'])
       client.task(task, { unique: { by: 'key' } }, (_log: string, key: string) => key);
-    const checkout = await releasedCheckout(commit);
-    copyFileSync(APP, join(checkout, 'limits.mjs'));
+    const released = await releasedApp(APP);
     const argsOf = (name: string): string[] => ['-c', '10', '-Q', name, '-n', `${name}@%h`];
     await Promise.all([
-      startWorker({ broker: url }, { app: join(checkout, 'limits.mjs'), checkout, args: argsOf('old') }),
+      startWorker({ broker: url }, { ...released, args: argsOf('old') }),
       startWorker({ broker: url }, { app: APP, args: argsOf('new') }),
     ]);
   });

@@ -3,12 +3,12 @@
  * each of three workers gives them one run, and is then killed.
  */
 import { expect } from '@jest/globals';
-import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { Celeriac, JobManager } from '../../src/index.ts';
 import { autoClose } from './cleanup.ts';
 import { startWorker } from './processes.ts';
+import { releasedApp } from './released.ts';
 import { endLeases } from './time-passes.ts';
 import { until } from './until.ts';
 import { usageWarnings } from './usage-warnings.ts';
@@ -90,8 +90,8 @@ function mustRestart({ kind, hasOption, stops }: Plan, run: number): boolean {
 }
 
 interface Setup {
-  /** The released checkout of each run's worker, or undefined for this one. */
-  readonly checkouts?: readonly (string | undefined)[];
+  /** The runs, from 0 to 2, that a worker of 1.4.6 gets. */
+  readonly releasedRuns?: readonly number[];
   readonly args?: readonly string[];
   /** Resumes the jobs, and returns their new ids. */
   readonly resume?: (ids: string[]) => Promise<string[]>;
@@ -101,7 +101,7 @@ export async function expectPositionsKept(broker: string, plans: readonly Plan[]
   const app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker }));
   const manager = autoClose(new JobManager(app));
   const resumeAll = (ids: string[]) => Promise.all(ids.map((id) => manager.resumeJob(id)));
-  const { checkouts = [], args = ['-c', String(plans.length)], resume = resumeAll } = setup;
+  const { releasedRuns = [], args = ['-c', String(plans.length)], resume = resumeAll } = setup;
   const count = async (...command: [string, ...string[]]) => Number(await app.broker.command(...command));
   const keys = new BrokerKeys();
   const env = { WITH_OPTION: String(plans.some(({ hasOption }) => hasOption)) };
@@ -110,16 +110,10 @@ export async function expectPositionsKept(broker: string, plans: readonly Plan[]
   expect(jobs.length).toBeGreaterThan(0);
 
   for (const run of [0, 1, 2]) {
-    const checkout = checkouts[run];
-    // There, `celeriac` is the released package.
-    const module = checkout === undefined ? MODULE : join(checkout, 'resumable.mjs');
-    if (checkout !== undefined) copyFileSync(MODULE, module);
+    const code = releasedRuns.includes(run) ? await releasedApp(MODULE) : { app: MODULE };
     // A retry goes to a queue that only the later workers consume.
     const queues = ['celery', 'after-run-1', 'after-run-2'].slice(0, run + 1).join(',');
-    const worker = await startWorker(
-      { broker },
-      { app: module, args: [...args, '-Q', queues], env, ...(checkout && { checkout }) },
-    );
+    const worker = await startWorker({ broker }, { ...code, args: [...args, '-Q', queues], env });
     const stoppedBy = (...stops: string[]) => jobs.filter(({ plan }) => stops.includes(plan.stops[run]?.[0] ?? ''));
     await until(
       `run ${run + 1} of each job has begun`,

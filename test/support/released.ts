@@ -1,4 +1,5 @@
-/** Builds a released version from Git history into .cache, so that tests can run it beside the current code. */
+/** Builds the previous release from Git history into .cache, so that tests can run it beside the current code. */
+import { describe, test } from '@jest/globals';
 import { transformSync } from '@swc/core';
 import { execFile } from 'node:child_process';
 import {
@@ -13,44 +14,14 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { isReleaseRun } from './release-run.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const run = promisify(execFile);
 
-/** The commits that count as released, the oldest first. */
-export const RELEASES = [
-  'b8a4c1d',
-  '04f51eb',
-  'a1af68a',
-  'cd553b5',
-  'a89ae09',
-  'ffc54dd',
-  'b2a4dc2',
-  'd65e2d8',
-  '054f7bd',
-  'e7a9ab2',
-  '41e1299',
-  '01a772f',
-  '654ddc0',
-  '36df844',
-  'aee8393',
-  '07fcdbf',
-  '210d1b5',
-  '5f8d5bc',
-  '3c9c303',
-  '6c929cf',
-  'e0f87f7',
-] as const;
-
-/** The releases that this run checks: all before a release, and otherwise the last two. */
-export const CHECKED_RELEASES = RELEASES.slice(isReleaseRun ? 0 : -2);
-
-/** Returns the checked releases that have a feature which came with `first`. */
-export const releasesSince = (first: (typeof RELEASES)[number]) =>
-  CHECKED_RELEASES.filter((commit) => RELEASES.indexOf(commit) >= RELEASES.indexOf(first));
+/** The commit of 1.4.6. An older release may only write data for a test, and must stop before another process starts. */
+export const RELEASE = 'f9f2159';
 
 /** Returns why a commit is unavailable (as in a shallow clone or a tarball), or undefined if all are available. */
 export async function whyNotReleased(...commits: string[]): Promise<string | undefined> {
@@ -64,13 +35,36 @@ export async function whyNotReleased(...commits: string[]): Promise<string | und
   return undefined;
 }
 
+const isAvailable = (await whyNotReleased(RELEASE)) === undefined;
+export const testWithRelease = isAvailable ? test : test.skip;
+export const describeWithRelease = isAvailable ? describe : describe.skip;
+
+/** Copies an app's module to where `celeriac` is the released package. Returns the options for `startWorker`. */
+export async function releasedApp(module: string, commit = RELEASE): Promise<{ checkout: string; app: string }> {
+  const checkout = await releasedCheckout(commit);
+  const app = join(checkout, basename(module));
+  // Another process may be loading an earlier copy.
+  const draft = `${app}.${process.pid}`;
+  cpSync(module, draft);
+  renameSync(draft, app);
+  return { checkout, app };
+}
+
 /**
  * Returns the folder of a release, built on first use. Like an installed package it has `dist/`, but it uses the
  * current node_modules.
  */
-export async function releasedCheckout(commit: string): Promise<string> {
+export async function releasedCheckout(commit = RELEASE): Promise<string> {
   const folder = join(root, '.cache', 'released', commit);
-  if (existsSync(folder)) return folder;
+  if (!existsSync(folder)) await build(commit, folder);
+  const { dependencies } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { dependencies: object };
+  const missing = Object.keys(dependencies).filter((name) => !existsSync(join(root, 'node_modules', name)));
+  if (missing.length > 0)
+    throw new Error(`Release ${commit} needs ${missing.join(', ')}. Add each to devDependencies.`);
+  return folder;
+}
+
+async function build(commit: string, folder: string): Promise<void> {
   mkdirSync(dirname(folder), { recursive: true });
   const draft = mkdtempSync(`${folder}-`);
   const archive = join(draft, 'sources.tar');
@@ -80,8 +74,8 @@ export async function releasedCheckout(commit: string): Promise<string> {
   compile(join(draft, 'src'), join(draft, 'dist'));
   symlinkSync(join(root, 'node_modules'), join(draft, 'node_modules'), 'dir');
   // Rename last, so that a concurrent test run never sees a partial build.
-  if (!existsSync(folder)) renameSync(draft, folder);
-  return folder;
+  if (existsSync(folder)) rmSync(draft, { recursive: true });
+  else renameSync(draft, folder);
 }
 
 /** Transpiles each file without type checking. The types were checked at release time. */

@@ -23,7 +23,7 @@ import {
   startRedis,
   until,
 } from '../lib/processes.mjs';
-import { foldersWith } from '../lib/releases.mjs';
+import { foldersWith } from '../lib/folders.mjs';
 
 const here = (name) => fileURLToPath(new URL(name, import.meta.url));
 const [checkout, verb, target] = process.argv.slice(2);

@@ -11,7 +11,7 @@ import * as documents from '../../../src/manager/api/documents.ts';
 import { autoClose, keepForFile, tempFolder, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { launch, startPythonWorker, startWorker } from '../../support/processes.ts';
-import { releasedCheckout, whyNotReleased } from '../../support/released.ts';
+import { releasedCheckout, testWithRelease } from '../../support/released.ts';
 import { until } from '../../support/until.ts';
 
 const SHOP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'console.mjs');
@@ -186,41 +186,37 @@ test('statistics show depth, rates and time until empty for a queue without work
   expect([series?.depth[0], series?.depth.includes(100)]).toEqual([null, true]);
 });
 
-const isReleased = (await whyNotReleased('a1af68a')) === undefined;
-
-(isReleased ? test : test.skip)(
-  'managers of an earlier release and of this one take over history recording from each other',
-  async () => {
-    const checkout = await releasedCheckout('a1af68a');
-    const folder = tempFolder();
-    writeFileSync(
-      join(folder, 'app.mjs'),
-      `import { Celeriac } from ${JSON.stringify(join(checkout, 'dist', 'index.js'))};
+testWithRelease('managers of 1.4.6 and of this version take over history recording from each other', async () => {
+  const checkout = await releasedCheckout();
+  const folder = tempFolder();
+  writeFileSync(
+    join(folder, 'app.mjs'),
+    `import { Celeriac } from ${JSON.stringify(join(checkout, 'dist', 'index.js'))};
     export const app = new Celeriac('old', { brokerUrl: '${broker}', resultBackend: '${broker}' });`,
-    );
-    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CELERIAC_TEST_')));
-    const main = [join(checkout, 'dist', 'cli', 'main.js'), '-A', join(folder, 'app.mjs')];
-    // A burst of MAX_TASKS successes can trim the events that name those tasks. A single task keeps its name.
-    await run(client, 'mails.send', 'mails', [['ann']]);
-    await api.stop();
-    const old = await launch(process.execPath, [...main, 'manager', '--open-access', '--port', '0'], env, null);
-    await until('the old manager to record', async () => {
-      const sent = await client.sendTask('tasks.echo', { args: [1], queue: 'legacy' });
-      await sent.get({ timeout: 60 });
-      await sleep(300);
-      return (await client.history.get(sent.id)) !== null;
-    });
-    const { id } = await client.sendTask('tasks.add', { args: [{ Cookie: 'hunter2' }, 1], queue: 'legacy' });
-    await until('the failure', async () => (await client.history.get(id))?.state === 'FAILURE');
-    const { stdout } = await promisify(execFile)(process.execPath, [...main, 'tasks', 'list', '--json'], { env });
-    expect(stdout).toMatch(/hunter2.*mails\.send/su);
-    expect(stdout).toMatch(/hunter2.*sent to ann/su);
-    await old.stop();
-    api = await keepForFile(() => startJobApi(broker, SETTINGS));
-    await whenRecording();
-    expect((await list('search=hunter2')).total).toBe(0);
-    for (let round = 0; round < 3; round += 1) await run(client, 'mails.send', 'mails', times(MAX_TASKS, 'ann'));
-    await until('the events of the old manager to be trimmed', async () => (await list('name=tasks.echo')).total === 0);
-    expect((await list('name=tasks.add')).tasks).toMatchObject([{ id, state: 'FAILURE' }]);
-  },
-);
+  );
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CELERIAC_TEST_')));
+  const main = [join(checkout, 'dist', 'cli', 'main.js'), '-A', join(folder, 'app.mjs')];
+  // A burst of MAX_TASKS successes can trim the events that name those tasks. A single task keeps its name.
+  await run(client, 'mails.send', 'mails', [['ann']]);
+  await api.stop();
+  const old = await launch(process.execPath, [...main, 'manager', '--open-access', '--port', '0'], env, null);
+  await until('the old manager to record', async () => {
+    const sent = await client.sendTask('tasks.echo', { args: [1], queue: 'legacy' });
+    await sent.get({ timeout: 60 });
+    await sleep(300);
+    return (await client.history.get(sent.id)) !== null;
+  });
+  // Only the current manager's settings make this name a secret.
+  const { id } = await client.sendTask('tasks.add', { args: [{ iban: 'hunter2' }, 1], queue: 'legacy' });
+  await until('the failure', async () => (await client.history.get(id))?.state === 'FAILURE');
+  const { stdout } = await promisify(execFile)(process.execPath, [...main, 'tasks', 'list', '--json'], { env });
+  expect(stdout).toMatch(/hunter2.*mails\.send/su);
+  expect(stdout).toMatch(/hunter2.*sent to ann/su);
+  await old.stop();
+  api = await keepForFile(() => startJobApi(broker, SETTINGS));
+  await whenRecording();
+  expect((await list('search=hunter2')).total).toBe(0);
+  for (let round = 0; round < 3; round += 1) await run(client, 'mails.send', 'mails', times(MAX_TASKS, 'ann'));
+  await until('the events of the old manager to be trimmed', async () => (await list('name=tasks.echo')).total === 0);
+  expect((await list('name=tasks.add')).tasks).toMatchObject([{ id, state: 'FAILURE' }]);
+});

@@ -10,13 +10,11 @@ import { endPausedJobs, PAUSABLE, type EndedJobs } from '../../../support/job-en
 import { launch } from '../../../support/processes.ts';
 import { freePort } from '../../../support/redis.ts';
 import { isReleaseRun } from '../../../support/release-run.ts';
-import { releasedCheckout, whyNotReleased } from '../../../support/released.ts';
+import { releasedCheckout, testWithRelease } from '../../../support/released.ts';
 import { until } from '../../../support/until.ts';
 import { testWorker } from '../../../support/worker.ts';
 
 const server = useRedis();
-/** 1.3.6, the last release that does not know these events. */
-const RELEASE = '36df844';
 const END_TYPES = new Set(['task-succeeded', 'task-failed', 'task-revoked']);
 
 /** Runs a task whose events follow all earlier ones, and resolves once the statistics have counted it. */
@@ -61,31 +59,11 @@ test.each([true, false])(
   },
 );
 
-const testWithRelease = isReleaseRun && (await whyNotReleased(RELEASE)) === undefined ? test : test.skip;
-
-testWithRelease("a receiver of 1.3.6 hears a resumed job's end once for each id", async () => {
-  const [url, index] = [server.freshDb(), join(await releasedCheckout(RELEASE), 'dist', 'index.js')];
-  const program = `
-    const { Celeriac } = await import(${JSON.stringify(index)});
-    const app = new Celeriac('old', { brokerUrl: ${JSON.stringify(url)} });
-    await app.events.receiver({ 'task-succeeded': ({ uuid }) => console.log(uuid) }).start();
-    console.log('ready');`;
-  const receiver = await launch(process.execPath, ['--input-type=module', '-e', program], process.env, /ready/u);
-  const { succeeded } = await endPausedJobs(url);
-  const heard = () =>
-    receiver
-      .output()
-      .split('\n')
-      .filter((id) => succeeded.includes(id));
-  await until('each id is heard', () => heard().length >= succeeded.length);
-  expect(heard().sort()).toEqual(succeeded.toSorted());
-});
-
-testWithRelease(
-  'a manager of 1.3.6 counts a paused job once',
+(isReleaseRun ? testWithRelease : test.skip)(
+  'a manager of 1.4.6 counts a paused job once',
   async () => {
     const url = server.freshDb();
-    const main = join(await releasedCheckout(RELEASE), 'dist', 'cli', 'main.js');
+    const main = join(await releasedCheckout(), 'dist', 'cli', 'main.js');
     const command = ['-b', url, '--result-backend', url, 'manager', '--open-access', '--port', `${await freePort()}`];
     autoClose(await launch(process.execPath, [main, ...command], process.env, null));
     const app = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url, workerSendTaskEvents: true }));

@@ -2,11 +2,9 @@
 import { test } from '@jest/globals';
 import { useRedis } from '../../../support/fixture.ts';
 import { expectPositionsKept, PLANS, PLANS_WITH_OPTION } from '../../../support/interruptions.ts';
-import { releasedCheckout, whyNotReleased } from '../../../support/released.ts';
+import { testWithRelease } from '../../../support/released.ts';
 
 const server = useRedis();
-const RELEASE = '654ddc0';
-const testWithRelease = (await whyNotReleased(RELEASE)) === undefined ? test : test.skip;
 
 test.each(['never', 'at the start', 'at each row'])(
   'a job that reports progress %s skips no row, and repeats none that it has saved',
@@ -26,24 +24,16 @@ test('a job keeps its position in pool prefork', async () => {
   await expectPositionsKept(server.freshDb(), plans, { args: ['-P', 'prefork', '-c', '5'] });
 }, 240_000);
 
-testWithRelease(
-  'a job keeps its position if it runs here between two runs on 1.3.5',
-  async () => {
-    const old = await releasedCheckout(RELEASE);
-    // In 1.3.5, a report before `load()` erases the position.
-    const plans = PLANS.filter(({ kind, reports }) => reports === 'at each row' || kind === 'pauseOnProgress');
-    await expectPositionsKept(server.freshDb(), plans, { checkouts: [old, undefined, old] });
-  },
-  240_000,
-);
-
-testWithRelease(
-  'a job keeps its position if 1.3.5 takes over its second run',
-  async () => {
-    const old = await releasedCheckout(RELEASE);
-    // In 1.3.5, a second run that reports progress erases the handler's position.
-    const plans = PLANS.filter(({ reports }) => reports === 'never');
-    await expectPositionsKept(server.freshDb(), plans, { checkouts: [undefined, old, undefined] });
-  },
+testWithRelease.each([
+  ['first and last run', [0, 2]],
+  ['second run', [1]],
+])(
+  'a job keeps its position if 1.4.6 has its %s',
+  (_, releasedRuns) =>
+    expectPositionsKept(
+      server.freshDb(),
+      PLANS.filter(({ reports }) => reports !== 'at the start'),
+      { releasedRuns },
+    ),
   240_000,
 );

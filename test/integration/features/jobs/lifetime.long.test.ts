@@ -1,7 +1,7 @@
 /** A job keeps what it needs for as long as it lives, fails visibly if something is gone, and leaves nothing behind. */
 import { describe, expect, test } from '@jest/globals';
 import { Redis } from 'ioredis';
-import { copyFileSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, chord, group, Ignore, JobManager } from '../../../../src/index.ts';
 import { brokerSettings } from '../../../../src/broker/base/settings.ts';
@@ -15,7 +15,7 @@ import { TestCluster } from '../../../support/cluster.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
-import { releasedCheckout, RELEASES, whyNotReleased } from '../../../support/released.ts';
+import { releasedApp, whyNotReleased } from '../../../support/released.ts';
 import { makeDue } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
 import { checkTwice } from '../../../support/upkeep.ts';
@@ -32,7 +32,9 @@ const QUICK = { resultChordExpires: 2, celeriacNeighbourMemory: 4 };
 const OTHER_UNACKED = { unacked_key: 'shop_unacked', unacked_index_key: 'shop_unacked_index' };
 const OTHER_PRIORITIES = { priority_steps: [0, 5], sep: ':' };
 const DAY = 86_400;
-const RELEASE = '90501a5';
+const ORDER_APP = join(root, 'test/fixtures/apps/order.mjs');
+/** These releases write the data of two tests, because a dump has neither TTLs nor these settings. */
+const [FORMAT_7, FORMAT_8] = ['90501a5', 'bd86fb1'];
 
 async function open(settings: Record<string, unknown> = {}, url = server.freshDb()) {
   const lines: string[] = [];
@@ -583,7 +585,7 @@ test('when the last worker is killed, a manager lists its due messages, and plai
   const url = server.freshDb();
   const shop = await open({ ...QUICK, celeriacLeaseSeconds: 2 }, url);
   const { app, brokerKeys, manager } = shop;
-  const options = { app: join(root, 'test/fixtures/apps/order.mjs'), env: { CELERIAC_LEASE_SECONDS: '2' } };
+  const options = { app: ORDER_APP, env: { CELERIAC_LEASE_SECONDS: '2' } };
   const worker = await startWorker({ broker: url }, { ...options, args: ['-Q', 'celery,scheduled'] });
   await manager.createJob('order', { queue: 'scheduled', countdown: 600 });
   const id = await shop.waitingOrder();
@@ -700,17 +702,12 @@ test('the keys of a job get their TTL if a revoke or a Python manager has ended 
   expect(await manager.findJob(deleted)).toBeNull();
 });
 
-((await whyNotReleased(RELEASE)) === undefined ? test : test.skip)(
-  'jobs that 1.2.0 has suspended are kept after the upgrade, and 1.2.0 finishes them after the way back',
+((await whyNotReleased(FORMAT_7)) === undefined ? test : test.skip)(
+  'jobs that 1.2.0 has suspended are kept after the upgrade, and 1.4.6 finishes them after the way back',
   async () => {
-    const checkout = await releasedCheckout(RELEASE);
-    // There, `celeriac` is the released package.
-    const module = join(checkout, 'order.mjs');
-    copyFileSync(join(root, 'test/fixtures/apps/order.mjs'), module);
     const url = server.freshDb();
     const shop = await open(QUICK, url);
-    const startOld = () => startWorker({ broker: url }, { checkout, app: module });
-    const old = await startOld();
+    const old = await startWorker({ broker: url }, await releasedApp(ORDER_APP, FORMAT_7));
     const [purged, kept] = [await shop.waitingOrder(), await shop.waitingOrder()];
     await old.stop();
     const listed = (await shop.redis.command('LRANGE', 'celery', 0, -1)) as string[];
@@ -724,7 +721,7 @@ test('the keys of a job get their TTL if a revoke or a Python manager has ended 
     expect(await shop.ownTtls(purged)).not.toContain(-1);
     await current.stop();
 
-    await startOld();
+    await startWorker({ broker: url }, await releasedApp(ORDER_APP));
     for (const id of [kept, fresh]) {
       await shop.approve(id);
       await until('the end', async () => !(await shop.ownTtls(id)).includes(-1));
@@ -736,20 +733,17 @@ test('the keys of a job get their TTL if a revoke or a Python manager has ended 
   240_000,
 );
 
-((await whyNotReleased(RELEASES[7])) === undefined ? test : test.skip).each([
+((await whyNotReleased(FORMAT_8)) === undefined ? test : test.skip).each([
   ['usual', {}],
   ['other', OTHER_UNACKED],
 ])(
   'jobs that 1.3.0 has suspended with the %s names for unacked are served after the upgrade, and fail only if lost',
   async (names, brokerTransportOptions) => {
-    const checkout = await releasedCheckout(RELEASES[7]);
-    const module = join(checkout, 'order.mjs');
-    copyFileSync(join(root, 'test/fixtures/apps/order.mjs'), module);
     const url = server.freshDb();
     const shop = await open({ ...QUICK, brokerTransportOptions }, url);
     const withoutApp = await open({}, url);
     const env = { CELERY_BROKER_TRANSPORT_OPTIONS: JSON.stringify(brokerTransportOptions) };
-    const old = await startWorker({ broker: url }, { checkout, app: module, env });
+    const old = await startWorker({ broker: url }, { ...(await releasedApp(ORDER_APP, FORMAT_8)), env });
     const [approved, lost] = [await shop.waitingOrder(), await shop.waitingOrder()];
     await old.stop();
 

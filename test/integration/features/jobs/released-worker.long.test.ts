@@ -1,21 +1,20 @@
 /** A job that 1.4.6 has suspended in `task.step(name, signature)`, after its code has changed to `task.call`. */
-import { expect, test } from '@jest/globals';
+import { expect } from '@jest/globals';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, JobManager } from '../../../../src/index.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
-import { releasedCheckout, whyNotReleased } from '../../../support/released.ts';
+import { releasedCheckout, testWithRelease } from '../../../support/released.ts';
 import { until } from '../../../support/until.ts';
 
 const server = useRedis();
 const module = join(import.meta.dirname, '../../../fixtures/apps/calls.mjs');
-const RELEASE = 'e0f87f7';
 
-((await whyNotReleased(RELEASE)) === undefined ? test : test.skip)(
+testWithRelease(
   'the job finishes with the result of the child that 1.4.6 has sent',
   async () => {
-    const checkout = await releasedCheckout(RELEASE);
+    const checkout = await releasedCheckout();
     // There, `celeriac` is the released package.
     const oldModule = join(checkout, 'calls.mjs');
     writeFileSync(oldModule, readFileSync(module, 'utf8').replaceAll('task.call(', 'task.step('));

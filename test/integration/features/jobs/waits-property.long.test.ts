@@ -4,7 +4,6 @@
  * CELERIAC_TEST_SEED selects other jobs.
  */
 import { expect, test } from '@jest/globals';
-import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { STANDARD_KEYS } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, JobConflictError, JobManager, type Job } from '../../../../src/index.ts';
@@ -13,7 +12,7 @@ import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
 import { Proxy } from '../../../support/proxy.ts';
 import { seededRandom, type Random } from '../../../support/random.ts';
-import { releasedCheckout, whyNotReleased } from '../../../support/released.ts';
+import { releasedApp, testWithRelease } from '../../../support/released.ts';
 import { endLeases } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
 
@@ -31,13 +30,11 @@ interface Grammar {
   readonly attempts: number;
 }
 
-/** What 1.2.0 can run, and replays correctly. */
-const RELEASED: Grammar = {
-  leaves: ['step', 'step', 'call', 'call', 'sleep', 'value', 'timeout'],
+const ALL: Grammar = {
+  leaves: ['step', 'step', 'call', 'call', 'sleep', 'value', 'timeout', 'race', 'retried', 'branch'],
   blocks: ['sequence', 'nested', 'all', 'settled', 'try', 'try', 'list', 'cursor'],
   attempts: 3,
 };
-const ALL: Grammar = { ...RELEASED, leaves: [...RELEASED.leaves, 'race', 'retried', 'branch'] };
 /** Catches no errors but timeouts, since a retry repeats all other failed steps. */
 const UNCAUGHT: Grammar = {
   leaves: ['step', 'call', 'sleep', 'value', 'timeout', 'timeout', 'race', 'retried'],
@@ -237,23 +234,18 @@ test(
   TIMEOUT_MS,
 );
 
-((await whyNotReleased('b2a4dc2', 'd65e2d8')) === undefined ? test : test.skip).each([
-  ['1.2.0', 'b2a4dc2', (random: Random) => randomPart(random, 3, true, RELEASED)],
-  ['1.3.0', 'd65e2d8', (random: Random, n: number) => randomProgram(random, n, 3, true)],
-])(
-  `a worker of %s and a current one continue each other's jobs (seed ${seed})`,
-  async (_, release, generate) => {
+testWithRelease(
+  `a worker of 1.4.6 and a current one continue each other's jobs (seed ${seed})`,
+  async () => {
     const random = seededRandom(seed + 400);
-    const programs = Array.from({ length: 10 }, (__, n) => generate(random, n));
-    const checkout = await releasedCheckout(release);
-    // There, `celeriac` is the released package.
-    copyFileSync(module, join(checkout, 'waits.mjs'));
+    const programs = Array.from({ length: 10 }, (_, n) => randomProgram(random, n, 3, true));
+    const released = await releasedApp(module);
     const { jobs, logOf, ended, start, worker: first } = await open(programs, ['-c', '20']);
     const lines = async () => (await Promise.all(jobs.map(({ name }) => logOf(name)))).flatMap(effectsIn).length;
     const total = jobs.flatMap(({ expected }) => expected.effects).length;
     let worker = first;
     for (const [share, next] of [
-      [0.2, { checkout, app: join(checkout, 'waits.mjs') }],
+      [0.2, released],
       [0.6, {}],
     ] as const) {
       await until('some effects', async () => (await lines()) >= share * total, TIMEOUT_MS / 3);

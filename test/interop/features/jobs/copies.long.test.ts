@@ -1,17 +1,15 @@
 /** Copies of a job's message beside Python, and beside the workers of release 1.3.0. */
 import { beforeEach, expect, test } from '@jest/globals';
-import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, JobManager } from '../../../../src/index.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { findPython, launch, python, startWorker, type RunningWorker } from '../../../support/processes.ts';
-import { releasedCheckout, whyNotReleased } from '../../../support/released.ts';
+import { releasedApp, testWithRelease } from '../../../support/released.ts';
 import { until } from '../../../support/until.ts';
 
 const server = useRedis();
 const module = join(import.meta.dirname, '../../../fixtures/apps/cycles.mjs');
 const pythonFolder = join(import.meta.dirname, '../../../support/python');
-const RELEASE = 'd65e2d8';
 const ID = 'job';
 let broker: string;
 let app: Celeriac;
@@ -55,33 +53,27 @@ print('null')`,
   expect(await did()).toEqual(['before', 'bill 0', 'bill 1', 'before', 'bill 2', 'after']);
 });
 
-((await whyNotReleased(RELEASE)) === undefined ? test : test.skip)(
-  'a waiting job of 1.3.0 is protected from its next run on, and goes on after a rollback',
-  async () => {
-    const checkout = await releasedCheckout(RELEASE);
-    // There, `celeriac` is the released package.
-    const released = { checkout, app: join(checkout, 'cycles.mjs') };
-    copyFileSync(module, released.app);
-    const send = () => app.sendTask('cycles.bill', { args: [0], taskId: ID });
-    const old = await startWorker({ broker }, released);
-    await send();
-    await waitsIn(0);
-    await old.stop();
+testWithRelease('a waiting job of 1.4.6 is protected from a copy, and goes on after a rollback', async () => {
+  const released = await releasedApp(module);
+  const send = () => app.sendTask('cycles.bill', { args: [0], taskId: ID });
+  const old = await startWorker({ broker }, released);
+  await send();
+  await waitsIn(0);
+  await old.stop();
 
-    const current = await startWorker({ broker }, { app: module });
-    await endMonth(0);
-    await waitsIn(1);
-    await send();
-    await drop(current);
-    await current.stop();
+  const current = await startWorker({ broker }, { app: module });
+  await endMonth(0);
+  await waitsIn(1);
+  await send();
+  await drop(current);
+  await current.stop();
 
-    await startWorker({ broker }, released);
-    await endMonth(1);
-    await waitsIn(2);
-    await endMonth(2);
-    expect([await app.asyncResult(ID).get({ timeout: 60 }), await did()]).toEqual([2, ['bill 0', 'bill 1', 'bill 2']]);
-  },
-);
+  await startWorker({ broker }, released);
+  await endMonth(1);
+  await waitsIn(2);
+  await endMonth(2);
+  expect([await app.asyncResult(ID).get({ timeout: 60 }), await did()]).toEqual([2, ['bill 0', 'bill 1', 'bill 2']]);
+});
 
 /** A Python worker that completes the retry of a job. */
 const PYTHON_TASKS = `
