@@ -12,9 +12,10 @@ import type { Chunks, ItemMap } from '../canvas/maps.ts';
 import type { TaskSignature } from '../canvas/signature.ts';
 import type { Config } from '../config/config.ts';
 import { argsWithDefaults, withDefaults } from '../tasks/arguments/defaults.ts';
+import { withInputAsKeywords } from '../tasks/arguments/input-keywords.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { rejectUnknownOptions } from '../tasks/options/send-options.ts';
-import { createContext, type TaskRuntime } from '../tasks/context/context.ts';
+import { createContext, findCurrentTask, type TaskRuntime } from '../tasks/context/context.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
 import type { Accepts, AnyKwargs, KindArgs, KindKwargs, PartialArgs, TaskKind } from '../tasks/options/typing.ts';
@@ -120,7 +121,12 @@ export class Task<
       await withCallHints(definition, options, (args, kwargs) => definition.bind(args, kwargs));
     }
     const { taskAlwaysEager, taskSerializer } = this.#ports.runtime.app.config;
-    if (!taskAlwaysEager) return (await this.#ports.send(definition, options)) as AsyncResult<Result>;
+    if (!taskAlwaysEager) {
+      // What a task sends may be its result, which can as well be the value of the first field.
+      const mayBeInput = definition.kind === 'schema' && findCurrentTask() === undefined;
+      const given: SendOptions = mayBeInput ? withInputAsKeywords(definition, options) : options;
+      return (await this.#ports.send(definition, given)) as AsyncResult<Result>;
+    }
     checkEagerOptions(options);
     const serializer = options.serializer ?? definition.options.serializer ?? taskSerializer;
     const call = { args: (options.args ?? []) as unknown[], kwargs: options.kwargs ?? {} };
@@ -221,8 +227,9 @@ export class Task<
       calledDirectly: true,
     });
     const context = createContext(definition, request, this.#ports.runtime);
-    return withCallHints(definition, { args }, (list) =>
-      callDirectly(definition, context, [...list]),
+    const call = definition.options.wholeInput === false ? this.#callOf(args) : { args };
+    return withCallHints(definition, call, (list, kwargs) =>
+      callDirectly(definition, context, [...list], kwargs),
     ) as Promise<Result>;
   }
 }

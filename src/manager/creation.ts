@@ -21,6 +21,7 @@ import type { JobReader } from './reader.ts';
 import { optionsOfTask, shownArguments } from '../features/jobs/store/resumes/send-again.ts';
 import { checkArguments, messageOf } from './sending.ts';
 import { hasUndefined, withDefaults } from '../tasks/arguments/defaults.ts';
+import { withInputAsKeywords } from '../tasks/arguments/input-keywords.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
 
@@ -65,9 +66,10 @@ export async function createJob(
       { path: 'job_id', message: 'must be a non-empty string' },
     ]);
   const definition = own ?? app.registry.find(taskName);
-  const [args, kwargs] = [given.args ?? [], given.kwargs ?? {}];
-  await checkArguments(definition, args, kwargs);
-  const call = hasUndefined(args) ? withDefaults({ args, kwargs }, definition?.parameters ?? []) : {};
+  const written = { args: given.args ?? [], kwargs: given.kwargs ?? {} };
+  const typed = own === undefined ? written : withInputAsKeywords(own, written);
+  await checkArguments(definition, typed.args, typed.kwargs);
+  const call = hasUndefined(typed.args) ? withDefaults(typed, definition?.parameters ?? []) : typed;
   const priority = given.priority ?? priorityIn(metadata);
   const sendOptions: SendOptions = {
     ...optionsOfTask(app, definition),

@@ -32,6 +32,7 @@ import { STANDARD_KEYS } from '../features/jobs/store/format/keys.ts';
 import { VersionedProgress } from '../features/jobs/run/journal/versioned-progress.ts';
 import { count, describe } from '../tasks/options/row.ts';
 import { withDefaults } from '../tasks/arguments/defaults.ts';
+import { withInputAsKeywords } from '../tasks/arguments/input-keywords.ts';
 import { receivedArguments } from './received-arguments.ts';
 import { asWritten } from './record-calls.ts';
 
@@ -132,7 +133,7 @@ export async function runTask<Args extends readonly unknown[], Result>(
   warnOfUnknown(app, options);
   const recorded = new Recording(app, options.serializer ?? 'json');
   const { request: fields = {}, controller } = options;
-  const { args, kwargs } = argumentsOf(task, options);
+  const { args, kwargs } = argumentsOf(task, withInputAsKeywords(definition, options));
   const id = fields.id ?? randomUUID();
   const headers = withPassedHeaders(app.config, fields.headers ?? {});
   const request = createRequest({

@@ -23,6 +23,7 @@ const CORE_OPTIONS = {
     isFixed: true,
   },
   params: { ...listOf('a list of parameter names', name.fits), isFixed: true },
+  wholeInput: { ...flag, isFixed: true },
   middleware: {
     expected: 'a function (task, next) or a list of them',
     fits: (value) => hook.fits(value) || Array.isArray(value),

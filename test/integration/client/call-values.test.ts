@@ -122,6 +122,37 @@ describe("a schema's whole input", () => {
     expect(await resultOf(chain(echo.s(), shop.app.signature('delete')).applyAsync())).toEqual(input);
   });
 
+  test('is sent as keywords by a caller that has the task, and refused from any other', async () => {
+    const { app, jobs } = shop;
+    const input = { filter: { status: 'spam' }, dryRun: true };
+    const options = { args: deletion, autoretryFor: [Error], maxRetries: 1, defaultRetryDelay: 0 };
+    const task = app.task('delete', options, (given) => given);
+    await shop.start();
+    expect(await resultOf(task.applyAsync({ args: [input] }))).toEqual(input);
+    expect(await resultOf(task.s().delay(input))).toEqual(input);
+    expect(await app.asyncResult(await jobs.createJob(task, { args: [input] })).get()).toEqual(input);
+    await expect(resultOf(app.sendTask('delete', { args: [input] }))).rejects.toThrow(
+      'would set dryRun besides filter',
+    );
+    await expect(jobs.createJob('delete', { args: [input] })).rejects.toThrow('would set dryRun besides filter');
+  });
+
+  test('is never assumed with wholeInput: false, also not by a retry', async () => {
+    const args = z.object({
+      filter: z.record(z.string(), z.unknown()),
+      dryRun: z.boolean().default(true),
+      page: z.number().default(1),
+    });
+    const task = shop.app.task('search', { args, wholeInput: false, bind: true }, (run, given) => {
+      if (given.page === 1) throw run.retry({ kwargs: { page: 2 }, countdown: 0 });
+      return given;
+    });
+    await shop.start();
+    const expected = { filter: { dryRun: false }, dryRun: true, page: 2 };
+    expect(await resultOf(shop.app.sendTask('search', { args: [{ dryRun: false }] }))).toEqual(expected);
+    expect(await task.run(expected)).toEqual(expected);
+  });
+
   test('does not vanish if it has a key that the schema drops', async () => {
     const input = { filter: { status: 'spam' }, dryRun: true };
     const task = shop.app.task('delete', { args: deletion }, (given) => given);

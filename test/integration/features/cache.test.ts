@@ -63,7 +63,7 @@ describe('a cached task returns what the same task returns without a cache', () 
     ['{header:tenant}:{id}', byTenant, tenants, ['a:1', 'b:1'], { bind: true }, null],
     ['{limit}', (limit = 5) => show(limit), withDefault, ['7', '=null', 'null'], {}, null],
     ['{after}', (after = null) => show(after), withDefault, ['7', 'null'], {}, null],
-    ['renamed:{id}', byUser, ids, ['renamed:#hash', 'renamed:#hash'], { args: renaming }, null],
+    ['renamed:{id}', byUser, ids, ['renamed:#hash', 'renamed:#hash'], { args: renaming, params: ['id'] }, null],
     ['{id:05d}', byId, ids, hashes, {}, 'all arguments'],
     ['{}', byId, ids, hashes, {}, 'all arguments'],
     ['{user.uid}', byUser, each({ id: 1 }, { id: 2 }), hashes, {}, 'all arguments'],

@@ -74,7 +74,11 @@ describe.each(['order_id', 'orderId'])('%s names the parameter orderId', (name) 
   ])('in the cache key of a schema that %s its keys', async (_kind, args) => {
     const app = newApp();
     let runs = 0;
-    app.task('order', { args, cache: { key: `{${name}}` } }, ({ orderId }) => `order ${orderId}, run ${++runs}`);
+    app.task(
+      'order',
+      { args, params: ['orderId'], cache: { key: `{${name}}` } },
+      ({ orderId }) => `order ${orderId}, run ${++runs}`,
+    );
     await expectCachedPerOrder(app);
   });
 

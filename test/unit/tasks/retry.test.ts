@@ -276,7 +276,7 @@ describe('the arguments of a retry', () => {
       ],
       ['args over keywords', open, { args: [1] }, { args: [], kwargs: { id: 7, itemCount: 2 } }],
     ])('%s', (_, args, plan, request) => {
-      const { definition } = bench(() => null, { args });
+      const { definition } = bench(() => null, { args, ...(!('shape' in args) && { params: ['id', 'itemCount'] }) });
       const next = nextArguments({ args: null, kwargs: null, ...plan }, request, definition.parameters);
       expect(definition.bind(next.args, next.kwargs)).toEqual([{ id: 1, itemCount: 2 }]);
     });

@@ -4,6 +4,7 @@ import { ConfigError, ValidationError } from '../../../../src/errors.ts';
 import { type Kwargs } from '../../../../src/tasks/arguments/binding.ts';
 import { compileSchema } from '../../../../src/tasks/arguments/schema.ts';
 import { type StandardSchema } from '../../../../src/tasks/arguments/standard-schema.ts';
+import { createRequest } from '../../../../src/tasks/outcome/request.ts';
 
 const profile = z.object({
   version_id: z.string(),
@@ -12,6 +13,7 @@ const profile = z.object({
   limit: z.number().default(10),
 });
 const check = compileSchema('app.generate_rules', 'generate_rules', profile);
+const chained = createRequest({ id: 'second', task: 't', parentId: 'first' });
 const good = { version_id: 'v1', attributes: [{ id: 'a' }] };
 
 describe('a schema builds one input object from the arguments', () => {
@@ -28,7 +30,7 @@ describe('a schema builds one input object from the arguments', () => {
     const camel = compileSchema('t', 't', z.object({ versionId: z.string(), dryRun: z.boolean().default(false) }));
     const expected = { versionId: 'v1', dryRun: true };
     expect(camel([], { version_id: 'v1', dry_run: true })).toEqual(expected);
-    expect(camel([{ version_id: 'v1', dry_run: true }], {})).toEqual(expected);
+    expect(camel([{ version_id: 'v1', dry_run: true }], {}, chained)).toEqual(expected);
     expect(() => camel(['v1'], { version_id: 'v2' })).toThrow("got multiple values for argument 'version_id'");
     const both = compileSchema('t', 't', z.object({ aB: z.number().optional(), a_b: z.number() }));
     expect(both([], { a_b: 1 })).toEqual({ a_b: 1 });
@@ -41,18 +43,63 @@ describe('a schema builds one input object from the arguments', () => {
 
   test('using the names in params if the schema does not expose its keys', () => {
     const union = z.union([z.object({ x: z.number() }), z.object({ y: z.number() })]);
-    expect(compileSchema('t', 't', union, ['x'])([1], {})).toEqual({ x: 1 });
-    expect(compileSchema('t', 't', union)([{ y: 1 }], {})).toEqual({ y: 1 });
-    expect(() => compileSchema('t', 't', union)([1], {})).toThrow(
-      new TypeError(
-        "t() takes 0 positional arguments but 1 was given (its schema does not list its fields: pass the arguments by name, or give their order with the task's option params)",
-      ),
-    );
+    const bind = compileSchema('t', 't', union, { params: ['x', 'y'] });
+    expect([bind([1], {}), bind([], { y: 1 })]).toEqual([{ x: 1 }, { y: 1 }]);
+    expect(() => compileSchema('t', 't', union)).toThrow(/does not list its fields.* option params/u);
+    expect(compileSchema('t', 't', z.record(z.string(), z.number()), { params: [] })([{ y: 1 }], {})).toEqual({ y: 1 });
   });
 
   test('and applies its transforms', () => {
     const doubled = compileSchema('t', 't', z.object({ x: z.coerce.number().transform((x) => x * 2) }));
     expect(doubled(['21'], {})).toEqual({ x: 42 });
+  });
+});
+
+describe('one positional object', () => {
+  const isAdmin = z.boolean().default(false);
+  const signup = z.object({ name: z.string(), isAdmin });
+  const update = z.object({ profile: z.object({ bio: z.string().optional() }), isAdmin });
+  const request = (fields: object) => createRequest({ id: 'own', task: 't', ...fields });
+
+  describe.each<[string, z.ZodType, object]>([
+    ['text', signup, { name: 'ada' }],
+    ['an object of optional fields', update, { profile: {} }],
+    ['part of an async schema', update.refine(async () => true), { profile: {} }],
+  ])('whose first field is %s', (_name, schema, first) => {
+    const bind = async (fields: object, options = {}) =>
+      compileSchema('t', 't', schema, options)([{ ...first, is_admin: true }], {}, request(fields));
+
+    test.each([{}, { parentId: 'own', retries: 1 }])('sets no other field in a message with %j', async (fields) => {
+      await expect(bind(fields)).rejects.toThrow(/would set isAdmin besides .* as keywords, or .* wholeInput/u);
+    });
+
+    test.each([
+      { parentId: 'other' },
+      { calledDirectly: true },
+      { isEager: true },
+      { headers: { celeriac_resumes: ['paused'] } },
+      { headers: { celeriac_call: 'suspended' } },
+    ])('is the whole input with %j', async (fields) => {
+      expect(await bind(fields)).toEqual({ ...first, isAdmin: true });
+    });
+
+    test('is the whole input if the task says so, or if it has only that field', async () => {
+      expect(await bind({}, { wholeInput: true })).toEqual({ ...first, isAdmin: true });
+      expect(await compileSchema('t', 't', schema)([first], {})).toEqual({ ...first, isAdmin: false });
+    });
+  });
+
+  test('is the first field if the task says so, even after another task', () => {
+    const bind = (schema: z.ZodType, given: object) =>
+      compileSchema('t', 't', schema, { wholeInput: false })([given], {}, chained);
+    expect(bind(update, { profile: {}, isAdmin: true })).toEqual({ profile: {}, isAdmin: false });
+    expect(() => bind(signup, { name: 'ada', isAdmin: true })).toThrow('name: Invalid input');
+  });
+
+  test('is not taken by a loose first field if the task wants the whole input', () => {
+    const search = z.object({ filter: z.record(z.string(), z.unknown()), limit: z.number().default(10) });
+    const input = { filter: { page: 1 }, limit: 20 };
+    expect(compileSchema('t', 't', search, { wholeInput: true })([input], {})).toEqual(input);
   });
 });
 
@@ -65,7 +112,7 @@ describe('an asynchronous schema', () => {
         (value as { x?: unknown }).x === 1 ? { value: 'checked' } : { issues: [{ message: 'no', path: ['x'] }] },
     },
   };
-  const bind = compileSchema('t', 't', asynchronous, ['x']);
+  const bind = compileSchema('t', 't', asynchronous, { params: ['x'] });
 
   test('resolves with the validated value', async () => {
     await expect(bind([1], {})).resolves.toBe('checked');

@@ -1,0 +1,30 @@
+/** Turns `args: [input]` of a task with a schema into keywords, so that a worker need not decide what the object is. */
+import { isPlainObject } from '../../util/values/objects.ts';
+import type { TaskDefinition } from '../task.ts';
+import type { Args, Kwargs } from './binding.ts';
+import { orderedNames } from './parameters.ts';
+import { loneObject } from './schema.ts';
+
+interface Call {
+  readonly args?: Args | null | undefined;
+  readonly kwargs?: Kwargs | null | undefined;
+}
+
+/**
+ * Returns the call with keywords, if its only argument has other fields of the schema than the first. The types of a
+ * task say that such an object is the input. Any other call is returned as it is.
+ */
+export function withInputAsKeywords<Given extends Call>(
+  { kind, options, parameters }: Pick<TaskDefinition, 'kind' | 'options' | 'parameters'>,
+  call: Given,
+): Given {
+  if (kind !== 'schema' || options.wholeInput !== undefined) return call;
+  const input = loneObject(call.args ?? [], call.kwargs ?? {});
+  if (!isPlainObject(input)) return call;
+  const [first = '', ...others] = orderedNames(parameters);
+  const keys = Object.keys(input).filter((key) => key !== first);
+  const isOther = (key: string): boolean => others.includes(key);
+  // Without the first field and with unknown keys, it is rather the value of the first field.
+  const isInput = keys.some(isOther) && (first in input || keys.every(isOther));
+  return isInput ? { ...call, args: [], kwargs: input } : call;
+}
