@@ -1,17 +1,12 @@
 /*
  * Copies the type declarations from the compiler's output in the cache to dist. Ships only those that the entry points
  * import, directly or indirectly, because `exports` in package.json hides all others.
- *
- * Members that only the package needs are marked `@internal` in the source. Programs that use them must still compile, so
- * the declarations keep them, as deprecated: editors strike them through and offer them last.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { inCache, inRoot } from '../bootstrap/paths.mjs';
 
 export const DECLARATIONS = inCache('declarations');
-
-const NOTE = '@deprecated An inner part of celeriac, not meant for programs.';
 
 /** The source has an alias here, to keep the layers. Editors and error messages should show the class itself. */
 const REPLACED = new Map([
@@ -46,7 +41,7 @@ export function reachableDeclarations(folder, entries) {
   const fileNames = new Set(entries);
   for (const fileName of fileNames) {
     const code = REPLACED.get(fileName) ?? readFileSync(join(folder, fileName), 'utf8');
-    outputs.push({ fileName, code: code.replaceAll('@internal', NOTE) });
+    outputs.push({ fileName, code });
     for (const [, path] of code.matchAll(RELATIVE_IMPORT)) {
       const imported = posix.join(posix.dirname(fileName), `${path}.d.ts`);
       // An example in a doc comment can name a file that does not exist.

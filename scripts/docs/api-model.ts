@@ -12,7 +12,7 @@ import {
 
 /** Removes the members that programs should not use or that are documented elsewhere. */
 export function prune(project: ProjectReflection): void {
-  const rules = [isDeprecated, isInnerConstructor, isRepeated, isSymbolHook, isPythonName, isErrorOverload];
+  const rules = [isInnerConstructor, isRepeated, isSymbolHook, isPythonName, isErrorOverload];
   for (const reflection of Object.values(project.reflections).filter((each) => rules.some((rule) => rule(each))))
     project.removeReflection(reflection);
 }
@@ -90,14 +90,6 @@ const isErrorOverload = (reflection: Reflection): boolean =>
   reflection instanceof SignatureReflection &&
   reflection.type?.toString() === 'never' &&
   reflection.parent.signatures?.[0]?.type?.toString() !== 'never';
-
-const hasTag = (reflection: Reflection): boolean => reflection.comment?.getTag('@deprecated') !== undefined;
-
-const isDeprecated = (reflection: Reflection): boolean =>
-  hasTag(reflection) ||
-  (reflection instanceof DeclarationReflection &&
-    reflection.getAllSignatures().length > 0 &&
-    reflection.getAllSignatures().every(hasTag));
 
 /** True for a constructor without parameters, or with one whose type the package does not export. */
 function isInnerConstructor(reflection: Reflection): boolean {

@@ -13,13 +13,6 @@ import {
   type StoredProgress,
 } from './progress.ts';
 
-export interface FieldOptions {
-  /** If true, an existing value is kept, and only gets the new TTL. */
-  readonly keepsValue?: boolean;
-  /** Fields to delete from the hash. */
-  readonly drop?: readonly string[];
-}
-
 export interface KeyValue extends ProgressValues {
   /** Returns the value, or null if the key does not exist. Rejects with BackendError. */
   get(key: string): Promise<string | null>;
@@ -27,15 +20,6 @@ export interface KeyValue extends ProgressValues {
    * Resolves once Redis has stored the value. `expiresSeconds` must be a positive integer. Rejects with BackendError.
    */
   set(key: string, value: string, expiresSeconds: number): Promise<void>;
-  /** Like `set`, but also writes `fields` to `hash` atomically. The hash gets the same TTL. Kept for released programs. */
-  setWithFields(
-    key: string,
-    value: string,
-    hash: string,
-    fields: Readonly<Record<string, string>>,
-    expiresSeconds: number,
-    options?: FieldOptions,
-  ): Promise<void>;
   /** Returns all fields of a hash, or an empty object if the hash does not exist. */
   getFields(hash: string): Promise<Readonly<Record<string, string>>>;
   delete(...keys: string[]): Promise<void>;
@@ -55,7 +39,6 @@ export interface KeyValue extends ProgressValues {
 export const KEY_VALUE_METHODS = [
   'get',
   'set',
-  'setWithFields',
   'progress',
   'getFields',
   'delete',
@@ -86,7 +69,7 @@ export function forwardingKeyValue(
   store: KeyValue,
   around: (operation: () => Promise<unknown>) => Promise<unknown>,
 ): KeyValue {
-  // Its lack of `progress` tells callers that there is no Redis, or that the store is a released program's own.
+  // Its lack of `progress` tells callers that there is no Redis.
   if (store.progress === undefined) return store;
   return keyValueOf((method, args) => around(() => callKeyValue(store, method, args)));
 }
@@ -113,20 +96,6 @@ export class MemoryKeyValue implements KeyValue {
 
   #write(key: string, value: string, expiresSeconds: number): void {
     this.#values.set(key, { value, expiresAtMs: Date.now() + expiresSeconds * 1000 });
-  }
-
-  async setWithFields(
-    key: string,
-    checkpoint: string,
-    hash: string,
-    fields: Readonly<Record<string, string>>,
-    seconds: number,
-    { keepsValue: keepsCheckpoint = false, drop = [] }: FieldOptions = {},
-  ): Promise<void> {
-    await this.progress(
-      { key, hash, call: ANY_CALL },
-      { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds },
-    );
   }
 
   async progress(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress> {
@@ -199,7 +168,6 @@ export class MemoryKeyValue implements KeyValue {
 export class NoKeyValue implements KeyValue {
   readonly get = refusing();
   readonly set = refusing();
-  readonly setWithFields = refusing();
   readonly getFields = refusing();
   readonly delete = refusing();
   readonly getMany = refusing();

@@ -1,8 +1,8 @@
 /**
  * Stores the progress of the calls that share a task id: for each a checkpoint and a set of fields. A call reads, writes
- * and clears only its own progress, or progress that has no owner, as Python and releases up to 1.0.0 write it.
+ * and clears only its own progress, or progress that has no owner, as in Python and in the formats up to 5.
  *
- * The call that started last is *in front*: it has the checkpoint's key and the plain field names, where every release
+ * The call that started last is *in front*: it has the checkpoint's key and the plain field names, where Python
  * and the job manager read. The other calls are kept in the same hash under a prefix, so they are copied, exported and
  * expired with it. redis/lua/progress.lua has the layout.
  */

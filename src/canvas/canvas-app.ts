@@ -44,6 +44,9 @@ export interface TaskCall {
 
 /** The part of an app that signatures use. */
 export interface CanvasApp {
+  /** Signatures do not read it. It keeps the type from accepting every value where `canvas` is not declared. */
+  readonly config: object;
+  /** @internal */
   readonly canvas: CanvasPort;
 }
 

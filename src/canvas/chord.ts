@@ -83,6 +83,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     this.kwargs['body'] = body;
   }
 
+  /** @internal */
   override get app(): CanvasApp | undefined {
     return super.app ?? appOf([...this.tasks, this.body]);
   }

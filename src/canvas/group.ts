@@ -54,6 +54,7 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
     return this.kwargs['tasks'] as Signature[];
   }
 
+  /** @internal */
   override get app(): CanvasApp | undefined {
     return super.app ?? appOf(this.tasks);
   }

@@ -199,9 +199,9 @@ export function indexEntryOf(job: Job): IndexEntry {
  * True if the job is canceled but its dependent tasks (such as its chain or chord) have not been notified. This happens
  * if the manager or the worker crashed first, or if a worker paused the job at the same time.
  */
-export function isHalfCancelled({ status, state, isLostStopping }: Job, { record }: StoredJob): boolean {
-  if (status !== 'cancelled' || record?.resumedAs != null) return false;
-  return state === PAUSED || record?.shelvedAt != null || isLostStopping;
+export function isHalfCancelled(job: Job, { record }: StoredJob): boolean {
+  if (job.status !== 'cancelled' || record?.resumedAs != null) return false;
+  return job.state === PAUSED || record?.shelvedAt != null || job.isLostStopping;
 }
 
 /** True for any non-empty string, because Python applications can choose job ids of any format and length. */

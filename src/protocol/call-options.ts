@@ -1,7 +1,6 @@
 /** Validates the options of a task call, whether they come from a direct call, a signature or a beat schedule entry. */
 import { parseNumber, parseQuantity } from '../config/env-values.ts';
 import { EncodeError } from '../errors.ts';
-import { warnProcessOnce } from '../util/process-warning.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { parseIso8601 } from './values/iso8601.ts';
 import { saferepr } from './values/saferepr.ts';
@@ -58,16 +57,14 @@ export function checkedOptions<Options extends object>(options: Options): Option
   return checked;
 }
 
-/** ISO 8601 reads four digits as a year, and seven as a day of a year. They stay a date if one may be meant. */
-function expiryOf(digits: string): number | string {
+/** ISO 8601 reads four digits as a year, and seven as a day of a year. They are refused if a date may be meant. */
+function expiryOf(digits: string): number {
   const date = parseIso8601(digits);
   const seconds = Number(digits);
   if (date === null || date.epochMs < 0 || seconds % 3600 === 0) return seconds;
-  warnProcessOnce(
-    `option expires is the string "${digits}", which is a date in the year ${digits.slice(0, 4)}. For seconds, give a number`,
-    'expires',
+  throw new EncodeError(
+    `option expires is the string "${digits}", which can be seconds or a date. Give a number or a Date`,
   );
-  return digits;
 }
 
 function checkedOption(name: CheckedOption, given: unknown): unknown {

@@ -13,11 +13,12 @@ import { recordFile, recordFolder } from '../util/system/loaded-files.ts';
 import { addAppModule, importTarget } from '../util/system/shared-packages.ts';
 import { canImport, isTypeScript, prepareImport, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
 
-/** Identifies app objects (`[appMark] = true`), including those created by another copy of celeriac. */
+/** Identifies app objects, including those created by another copy of celeriac. */
 export const appMark: unique symbol = Symbol.for('celeriac.app');
 
 export interface MarkedApp {
-  readonly [appMark]: true;
+  /** The version of the app's copy, or null if that copy is bundled. The first major version has `true`. */
+  readonly [appMark]: string | null | true;
 }
 
 export interface LoadedApp {
@@ -57,7 +58,7 @@ export async function findApp(cwd: string): Promise<string | undefined> {
 }
 
 function isApp(value: unknown): value is MarkedApp {
-  return typeof value === 'object' && value !== null && Reflect.get(value, appMark) === true;
+  return typeof value === 'object' && value !== null && appMark in value;
 }
 
 /**

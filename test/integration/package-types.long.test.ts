@@ -3,7 +3,7 @@
  * Each kind of module is compiled with `declaration: true`, the default of `tsc --init`.
  */
 import { beforeAll, expect, test } from '@jest/globals';
-import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript';
 import { tempFolder } from '../support/fixture.ts';
@@ -22,7 +22,8 @@ beforeAll(() => {
   });
   cpSync(join(root, 'package.json'), join(modules, 'celeriac', 'package.json'));
   mkdirSync(join(modules, '@types'));
-  for (const name of ['@types/node', 'zod']) symlinkSync(join(root, 'node_modules', name), join(modules, name), 'dir');
+  for (const name of ['@types/node', '@sentry', 'winston', 'zod'])
+    symlinkSync(join(root, 'node_modules', name), join(modules, name), 'dir');
 });
 
 const USUAL = `
@@ -39,10 +40,7 @@ export const whole = chord([add.s(1, 2)], sum.s());
 export const sent = add.delay(1, 2);
 `;
 
-/**
- * A module that exports each member of each public class and interface, and what each of their methods returns. Inner parts,
- * which are marked deprecated, are left out.
- */
+/** A module that exports each member of each public class and interface, and what each of their methods returns. */
 function allThatIsGiven(): string {
   const entry = join(project, 'node_modules', 'celeriac', 'dist', 'index.d.ts');
   const program = ts.createProgram([entry], settings(ts.ModuleKind.NodeNext, ts.ModuleResolutionKind.NodeNext));
@@ -61,7 +59,6 @@ function allThatIsGiven(): string {
     for (const member of checker.getDeclaredTypeOfSymbol(symbol).getProperties()) {
       const [at] = member.declarations ?? [];
       if (!/^[a-z]\w*$/i.test(member.name) || at === undefined) continue;
-      if (member.getJsDocTags(checker).some(({ name }) => name === 'deprecated')) continue;
       if (ts.getCombinedModifierFlags(at) & (ts.ModifierFlags.Private | ts.ModifierFlags.Protected)) continue;
       const name = `_${lines.length}`;
       const isMethod =
@@ -138,6 +135,17 @@ test("a client's positional call of a task with a schema gives an error that nam
       expect.stringContaining("possibly 'undefined'"),
     ]),
   );
+});
+
+test('the declarations compile without their internal members', () => {
+  const dist = join(project, 'node_modules', 'celeriac', 'dist');
+  const files = readdirSync(dist, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.d.ts'));
+  const paths = files.map((name) => join(dist, name));
+  const options = { ...settings(ts.ModuleKind.NodeNext, ts.ModuleResolutionKind.NodeNext), skipLibCheck: false };
+  const program = ts.createProgram(paths, options);
+  const found = paths.flatMap((path) => program.getSemanticDiagnostics(program.getSourceFile(path)));
+  expect(found.map(({ file, messageText }) => [file?.fileName, messageText])).toEqual([]);
+  expect(paths.filter((path) => readFileSync(path, 'utf8').includes('@internal'))).toEqual([]);
 });
 
 test('a project can export the type of every public member and method result', () => {

@@ -70,13 +70,12 @@ export class ResultKeys {
   }
 
   /**
-   * Returns the 8 keys that the chord's Lua scripts expect, in order: header results (`.j`), added tasks (`.t`), size
-   * (`.s`), counted tasks (`.d`), the lock for sending the body (`.c`), the saved header, and two keys that older
-   * celeriac workers read: a copy of the lock, and a set of task ids.
+   * Returns the 7 keys that the chord's Lua scripts expect, in order: header results (`.j`), added tasks (`.t`), size
+   * (`.s`), counted tasks (`.d`), the lock for sending the body (`.c`), the saved header, and the set of the ids
+   * that have no index.
    */
   chord(groupId: string): string[] {
     const group = this.group(groupId);
-    const own = `${this.#ownPrefix}chord:${groupId}`;
     return [
       this.chordParts(groupId),
       this.chordAdded(groupId),
@@ -84,8 +83,7 @@ export class ResultKeys {
       this.chordCounted(groupId),
       `${group}.c`,
       group,
-      own,
-      `${own}:ids`,
+      `${this.#ownPrefix}chord:${groupId}:ids`,
     ];
   }
 }

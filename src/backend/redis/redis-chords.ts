@@ -54,7 +54,7 @@ export class RedisChords implements Chords {
   }
 
   keysOf(groupId: string): string[] {
-    const [parts, added, size, counted, _lock, header, _formerLock, ids] = this.#options.keys.chord(groupId);
+    const [parts, added, size, counted, _lock, header, ids] = this.#options.keys.chord(groupId);
     return [parts, added, size, counted, header, ids] as string[];
   }
 

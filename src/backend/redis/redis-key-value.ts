@@ -4,8 +4,8 @@ import { inHashSlotOf } from '../../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisPort } from '../../redis/base/port.ts';
 import { Outbox } from '../../redis/connection/outbox.ts';
 import { merged } from '../../util/values/objects.ts';
-import type { FieldOptions, KeyValue } from '../key-value.ts';
-import { ANY_CALL, type ProgressAction, type ProgressAddress, type StoredProgress } from '../progress.ts';
+import type { KeyValue } from '../key-value.ts';
+import type { ProgressAction, ProgressAddress, StoredProgress } from '../progress.ts';
 import { NO_RETRIES } from '../retry-policy.ts';
 import { type RetryContext, withRetries } from './retrying-reads.ts';
 import { APPEND_ONCE, PROGRESS, RESERVE_RATE } from './scripts.ts';
@@ -33,20 +33,6 @@ export class RedisKeyValue implements KeyValue {
   async set(key: string, value: string, expiresSeconds: number): Promise<void> {
     await this.#run(`${key} not written`, (fullKey) =>
       this.#redis.command('SET', fullKey(key), value, 'EX', expiresSeconds),
-    );
-  }
-
-  async setWithFields(
-    key: string,
-    checkpoint: string,
-    hash: string,
-    fields: Readonly<Record<string, string>>,
-    seconds: number,
-    { keepsValue: keepsCheckpoint = false, drop = [] }: FieldOptions = {},
-  ): Promise<void> {
-    await this.progress(
-      { key, hash, call: ANY_CALL },
-      { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds },
     );
   }
 

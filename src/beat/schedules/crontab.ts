@@ -4,7 +4,6 @@ import { valueHint, cleanEnvValue } from '../../config/env-values.ts';
 import { ConfigError } from '../../errors.ts';
 import { isZoneName } from '../../protocol/values/durations-and-zones.ts';
 import { shareType } from '../../util/values/share-type.ts';
-import { warnProcessOnce } from '../../util/process-warning.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { expandField, FIELD_NAMES, LAST_DAY, type FieldName } from './crontab-fields.ts';
 import type { Due, Schedule, ScheduleContext } from './schedule.ts';
@@ -57,7 +56,8 @@ export interface CrontabOptions {
  */
 export function crontab(options: CrontabOptions = {}): Schedule {
   // oxlint-disable-next-line prefer-rest-params -- see canvas/call-checks.ts
-  warnOfIgnored(options, arguments[1] as CrontabOptions | undefined);
+  if (typeof options === 'number' || (arguments[1] as CrontabOptions | undefined)?.timezone !== undefined)
+    throw new ConfigError("crontab() takes one object, such as { minute: 0, hour: 9, timezone: 'Asia/Tokyo' }");
   const given = new Map<string, unknown>(Object.entries(options).filter(([, value]) => value !== undefined));
   const texts = FIELD_NAMES.map((name) => {
     const key = given.has(name) ? name : camelCase(name);
@@ -72,15 +72,6 @@ export function crontab(options: CrontabOptions = {}): Schedule {
     throw new ConfigError(`a crontab has no "${unknown}"${nearest === null ? '' : `; did you mean "${nearest}"?`}`);
   }
   return new Crontab(Object.fromEntries(texts) as Record<FieldName, string>, zone);
-}
-
-/** Only warns, because an app with `crontab(60)` starts, and may well mean every minute. */
-function warnOfIgnored(first: CrontabOptions | number, second: CrontabOptions | undefined): void {
-  const advice = "Give one object, such as { minute: 0, hour: 9, timezone: 'Asia/Tokyo' }";
-  if (typeof first === 'number')
-    warnProcessOnce(`crontab() ignores numbers such as ${first}, so this schedule runs every minute. ${advice}`);
-  else if (second?.timezone !== undefined)
-    warnProcessOnce(`crontab() ignores a timezone in its second argument. ${advice}`);
 }
 
 /** Differs from Celery, whose crontabs have no time zone of their own. */

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { configureFrom, type AppSource } from '../../client/app-source.ts';
-import { openApp, type SourcedApp } from '../../app/open-app.ts';
+import { openApp, OtherVersionError, type SourcedApp } from '../../app/open-app.ts';
 import type { Celeriac } from '../../app/app.ts';
 import { hasFallbackBroker, type Settings } from '../../config/config.ts';
 import { DEFAULT_BROKER } from '../../config/fallbacks.ts';
@@ -108,7 +108,9 @@ async function openProject(source: AppSource): Promise<CommandApp | undefined> {
   try {
     return await open({ ...source, spec });
   } catch (error) {
-    const { message } = error as Error;
+    const { message, cause } = error as Error;
+    // The app is sound, and may name another broker than the default.
+    if (cause instanceof OtherVersionError) throw error;
     warn(`warning: ${spec} is not used, so the default settings apply: ${message.replace(/^Error: /u, '')}`);
     return undefined;
   }

@@ -1,25 +1,10 @@
 /** Parsers for option values. commander reports the errors they throw as usage errors that name the option. */
-import { InvalidArgumentError, Option } from 'commander';
+import { InvalidArgumentError } from 'commander';
 import { jsonHint, parseNumber, parseQuantity } from '../../config/env-values.ts';
 import { parseLenientJson } from '../../config/lenient-json.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
-
-/**
- * Creates the `--json-object` option. It prints the command's list wrapped in an object instead of as a bare array, so
- * that later releases can add fields such as a cursor.
- */
-export function jsonObject(shape: string): Option {
-  return new Option('--json-object', `print ${shape}`);
-}
-
-/**
- * Creates the deprecated `--json` option, which prints a bare array, for commands that also have {@link jsonObject}.
- */
-export function jsonArray(): Option {
-  return new Option('--json', 'print the list alone (deprecated: use --json-object)');
-}
 
 /**
  * Returns a parser for integers with a lower bound.

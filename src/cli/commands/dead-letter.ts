@@ -13,7 +13,7 @@ import { errorMessage } from '../../util/values/error-message.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import { confirm } from '../base/confirm.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
-import { jsonArray, jsonObject, wholeNumber } from '../base/options.ts';
+import { wholeNumber } from '../base/options.ts';
 import { readAnyBody } from '../base/message-body.ts';
 import { printableJson, print, printJson, warn } from '../base/printing.ts';
 import { withApp } from './with-app.ts';
@@ -23,7 +23,6 @@ interface JsonFlag {
 }
 
 interface ListFlags extends JsonFlag {
-  readonly jsonObject?: boolean;
   readonly limit: number;
   readonly queue?: string;
   readonly cursor?: string;
@@ -63,18 +62,17 @@ function listCommand(): Command {
     .option('--limit <n>', 'maximum number to list', wholeNumber(1), 100)
     .option('-Q, --queue <name>', 'only messages of this queue, or of this dead letter queue')
     .option('--cursor <cursor>', 'show the next page: the cursor printed after the previous page')
-    .addOption(
-      jsonObject('{"dead_letters": [{"id", "time", "queue", "reason", "task", "task_id", "size"}], "next_cursor"}'),
+    .option(
+      '--json',
+      'print {"dead_letters": [{"id", "time", "queue", "reason", "task", "task_id", "size"}], "next_cursor"}',
     )
-    .addOption(jsonArray())
     .addHelpText(
       'after',
       '\nExamples:\n  $ celeriac dead-letter list --limit 20' +
-        "\n  $ celeriac dead-letter list --json-object | jq -r '.dead_letters[].reason'\n",
+        "\n  $ celeriac dead-letter list --json | jq -r '.dead_letters[].reason'\n",
     )
-    .action(async ({ json, jsonObject: isObject, ...query }: ListFlags, command: Command) => {
+    .action(async ({ json, ...query }: ListFlags, command: Command) => {
       const summaries: Record<string, unknown>[] = [];
-      const isJson = json === true || isObject === true;
       const nextCursor = await withApp(command, async (app) => {
         let last = '';
         let left = query.limit;
@@ -82,15 +80,14 @@ function listCommand(): Command {
         // cursor.
         for await (const letter of app.deadLetters.each({ ...query, limit: query.limit + 1 })) {
           if (left === 0) return last;
-          if (isJson) summaries.push(summaryOf(letter));
+          if (json === true) summaries.push(summaryOf(letter));
           else print(formatLine(letter));
           last = letter.id;
           left -= 1;
         }
         return null;
       });
-      if (isObject === true) printJson({ dead_letters: summaries, next_cursor: nextCursor });
-      else if (isJson) printJson(summaries);
+      if (json === true) printJson({ dead_letters: summaries, next_cursor: nextCursor });
       else if (nextCursor !== null) warn(`more: --cursor ${nextCursor}`);
     });
 }

@@ -8,13 +8,12 @@ import { loadCommandApp } from '../base/app-option.ts';
 import { examine } from '../doctor/examine.ts';
 import { surprises, type Finding } from '../doctor/finding.ts';
 import { EX_FAILURE } from '../base/exit-codes.ts';
-import { jsonArray, jsonObject, seconds } from '../base/options.ts';
+import { seconds } from '../base/options.ts';
 import { print, printJson } from '../base/printing.ts';
 
 interface DoctorFlags {
   readonly timeout: number;
   readonly json?: boolean;
-  readonly jsonObject?: boolean;
 }
 
 const HEADINGS: Readonly<Record<Finding['cost'], string>> = {
@@ -31,10 +30,9 @@ export function doctorCommand(): Command {
         ' and suggest fixes. Exits with 1 if work can be lost.',
     )
     .option('-t, --timeout <seconds>', 'how long to wait for replies from workers', seconds, 1)
-    .addOption(jsonObject('{"findings": [{"cost", "text"}]}'))
-    .addOption(jsonArray())
+    .option('--json', 'print {"findings": [{"cost", "text"}]}')
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs doctor\n')
-    .action(async ({ timeout, json, jsonObject: isObject }: DoctorFlags, command: Command) => {
+    .action(async ({ timeout, json }: DoctorFlags, command: Command) => {
       const { app } = await loadCommandApp(command, {}, { isRequired: false, autoDetect: true });
       await app.loadTasks();
       const findings = await examine(app, timeout);
@@ -42,8 +40,7 @@ export function doctorCommand(): Command {
       const zoneWarning = oldZoneDataWarning();
       if (zoneWarning !== null) findings.push(surprises(zoneWarning));
       await app.close();
-      if (isObject === true) printJson({ findings });
-      else if (json === true) printJson(findings);
+      if (json === true) printJson({ findings });
       else show(findings);
       if (findings.some(({ cost }) => cost === 'loses')) process.exitCode = EX_FAILURE;
     });

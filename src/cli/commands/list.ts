@@ -4,12 +4,10 @@ import { Bindings, parseBinding } from '../../broker/routing/bindings.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { withBroker } from '../base/broker.ts';
-import { jsonArray, jsonObject } from '../base/options.ts';
 import { print, printJson } from '../base/printing.ts';
 
 interface JsonFlags {
   readonly json?: boolean;
-  readonly jsonObject?: boolean;
 }
 
 interface Row {
@@ -23,13 +21,12 @@ const EXAMPLE = '\nExample:\n  $ celeriac -A ./tasks.mjs list bindings\n';
 export function listCommand(): Command {
   const bindings = new Command('bindings')
     .description('Show which queues are bound to the exchanges of the app.')
-    .addOption(jsonObject('{"bindings": [{"queue", "exchange", "routing_key"}]}'))
-    .addOption(jsonArray())
+    .option('--json', 'print {"bindings": [{"queue", "exchange", "routing_key"}]}')
     .addHelpText('after', EXAMPLE)
-    .action(async ({ json, jsonObject: isObject }: JsonFlags, command: Command) => {
+    .action(async ({ json }: JsonFlags, command: Command) => {
       const rows = await readBindings(command);
-      if (isObject === true || json === true) {
-        printJson(isObject === true ? { bindings: rows } : rows);
+      if (json === true) {
+        printJson({ bindings: rows });
         return;
       }
       const line = (...cells: readonly [string, string, string]): void =>

@@ -10,14 +10,12 @@ import type { Celeriac } from '../../app/app.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_CANTCREAT } from '../base/exit-codes.ts';
-import { jsonArray, jsonObject } from '../base/options.ts';
 import { print, printJson } from '../base/printing.ts';
 import { isBuiltinTask } from '../../protocol/builtin-tasks.ts';
 
 interface StubFlags {
   readonly output?: string;
   readonly json?: boolean;
-  readonly jsonObject?: boolean;
 }
 
 interface StubTask {
@@ -30,18 +28,16 @@ export function pythonStubCommand(): Command {
   return new Command('python-stub')
     .description('Print a Python module with the names of the tasks, for Flower and other Python programs.')
     .option('-o, --output <file>', 'write to this file')
-    .addOption(jsonObject('{"tasks": [{"name", "queue"}]} instead'))
-    .addOption(jsonArray())
+    .option('--json', 'print {"tasks": [{"name", "queue"}]} instead')
     .addHelpText(
       'after',
       '\nExample:\n  $ celeriac -A ./tasks.mjs python-stub -o celeriac_tasks.py\n  $ celery -A celeriac_tasks flower\n',
     )
-    .action(async ({ output, json, jsonObject: isObject }: StubFlags, command: Command) => {
+    .action(async ({ output, json }: StubFlags, command: Command) => {
       const { app } = await loadCommandApp(command);
       await app.loadTasks();
       const tasks = tasksOf(app);
-      if (isObject === true) printJson({ tasks });
-      else if (json === true) printJson(tasks);
+      if (json === true) printJson({ tasks });
       else if (output === undefined) print(pythonStub(app, tasks).trimEnd());
       else write(output, pythonStub(app, tasks));
     });

@@ -59,10 +59,7 @@ async function withReason(app: Celeriac, id: string, error: TimeoutError): Promi
   return location === undefined ? error : new TimeoutError(`${error.message}\n${formatLocation(location)}`);
 }
 
-/**
- * Converts a task's stored result metadata to JSON with Celery's field names. The camelCase fields at the end are
- * deprecated. They remain because earlier releases printed only those.
- */
+/** Converts a task's stored result metadata to JSON with Celery's field names. */
 function storedJson(meta: TaskMeta): Record<string, unknown> {
   const { taskId, status, result, traceback, children, dateDone, groupId, parentId, extra } = meta;
   return {
@@ -75,11 +72,6 @@ function storedJson(meta: TaskMeta): Record<string, unknown> {
     date_done: dateDone,
     group_id: groupId,
     parent_id: parentId,
-    taskId,
-    dateDone,
-    groupId,
-    parentId,
-    extra,
   };
 }
 

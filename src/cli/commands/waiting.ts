@@ -126,15 +126,12 @@ function rescheduleCommand(): Command {
 
 async function reschedule(id: string, eta: Date, { queue }: QueueFlag, command: Command): Promise<void> {
   const { describeReschedule } = await import('../../operations/waiting/reschedule.ts');
-  // The app may come from an earlier release of the package, which has only `startWaiting`.
-  const report = await withApp(command, ({ control }) =>
-    eta > new Date() ? control.reschedule(id, { eta, queue }) : control.startWaiting(id, { queue }),
-  );
+  const report = await withApp(command, ({ control }) => control.reschedule(id, { eta, queue }));
   if (report === null)
     throw new CommandError(
       EX_FAILURE,
       `Error: task ${id} is not scheduled. A task with an ETA can be moved only after a celeriac worker has received it, ` +
         `and before it is due. To see where it is: celeriac why ${id}`,
     );
-  print(describeReschedule(id, { eta: null, ...report }));
+  print(describeReschedule(id, report));
 }

@@ -12,7 +12,10 @@ import { bytesHint, parseMemory, type ResourceLimits } from './resource-limits.t
 import { checkValue, count, describe, flag, hook, isSeconds, limit, listOf, name, seconds } from './row.ts';
 import type { OptionRow, OptionRows, Validator } from './row.ts';
 
-const errors = listOf('a list of error classes or exception names', (item) => hook.fits(item) || name.fits(item));
+/** False for an arrow function, which may be meant as a predicate but would never be called. */
+const isClass = (item: unknown): boolean =>
+  typeof item === 'function' && ('prototype' in item || Object.hasOwn(item, Symbol.hasInstance));
+const errors = listOf('a list of error classes or exception names', (item) => isClass(item) || name.fits(item));
 
 const CORE_OPTIONS = {
   bind: { ...flag, default: false, isFixed: true },

@@ -1,8 +1,6 @@
 /**
- * Returns an object that is shared by all copies of celeriac in the process. Several copies exist when, for example, a
- * globally installed worker runs tasks that import a local installation.
- *
- * @param name - identifies the shared object, whose shape must stay compatible across releases
+ * Returns an object that is shared by all copies of celeriac in the process. Several copies exist when, for example,
+ * tsx loads a CommonJS app, or a globally installed worker runs tasks that import a local installation.
  */
 export function globalSingleton<Shared extends object>(name: string, make: () => Shared): Shared {
   const key = Symbol.for(`celeriac.${name}`);

@@ -1,8 +1,4 @@
-/**
- * Makes `instanceof` also match the instances that another installed copy of celeriac has created.
- *
- * @param name - identifies the type, whose public members must stay compatible across releases
- */
+/** Makes `instanceof` also match the instances that another copy of celeriac has created. */
 export function shareType(type: abstract new (...args: never[]) => object, name: string): void {
   const brand = Symbol.for(`celeriac.value.${name}`);
   Object.defineProperty(type.prototype, brand, { value: true });

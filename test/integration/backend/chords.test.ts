@@ -149,30 +149,25 @@ describe("the lock for sending a complete chord's body", () => {
     expect(await other).toBe('counted');
   });
 
-  test.each(['celeriac:chord:g', key('.c')])(
-    "a redelivered header task takes over the lock when a dead owner's key %s expires",
-    async (claim) => {
-      const { chords } = testBackend(url, { settings: { celeriacLeaseSeconds: 600 } }).backend;
-      await chords.setSize('g', 1);
-      await chords.add(part(0, 1), 'dead');
-      expect([await lifetime(redis, 'celeriac:chord:g'), await lifetime(redis, key('.c'))]).toEqual([600, 600]);
-      // Simulate a worker that writes only one of the two lock keys.
-      await redis.command('DEL', claim === key('.c') ? 'celeriac:chord:g' : key('.c'));
-      const heir = chords.add(part(0, 1), 'heir');
-      await redis.command('PEXPIRE', claim, 1);
-      expect(await heir).toBe('complete');
-      // If the worker declared dead was only slow, it can no longer send the body or end the chord.
-      expect(await chords.hold('g', 'dead')).toBe(false);
-      await chords.end('g', 'dead', 'sent');
-      expect(await redis.command('EXISTS', key('.j'))).toBe(1);
-    },
-  );
+  test("a redelivered header task takes over when a dead owner's lock expires", async () => {
+    const { chords } = testBackend(url, { settings: { celeriacLeaseSeconds: 600 } }).backend;
+    await chords.setSize('g', 1);
+    await chords.add(part(0, 1), 'dead');
+    expect(await lifetime(redis, key('.c'))).toBe(600);
+    const heir = chords.add(part(0, 1), 'heir');
+    await redis.command('PEXPIRE', key('.c'), 1);
+    expect(await heir).toBe('complete');
+    // If the worker declared dead was only slow, it can no longer send the body or end the chord.
+    expect(await chords.hold('g', 'dead')).toBe(false);
+    await chords.end('g', 'dead', 'sent');
+    expect(await redis.command('EXISTS', key('.j'))).toBe(1);
+  });
 
   test('the owner can regain an expired lock, unless the chord has ended', async () => {
     const { chords } = testBackend(url).backend;
     await chords.setSize('g', 1);
     await chords.add(part(0, 1), 'slow');
-    await redis.command('DEL', 'celeriac:chord:g', key('.c'));
+    await redis.command('DEL', key('.c'));
     expect(await chords.hold('g', 'slow')).toBe(true);
     await chords.end('g', 'slow', 'sent');
     expect(await chords.hold('g', 'slow')).toBe(false);

@@ -5,6 +5,7 @@ import { applyToProgress } from '../../../src/backend/progress.ts';
 import { seededRandom } from '../../support/random.ts';
 import { useRedis } from '../../support/fixture.ts';
 import { lifetime, testBackend, testConnection } from './harness.ts';
+import { writeProgress } from '../../support/write-progress.ts';
 
 const server = useRedis();
 
@@ -12,12 +13,12 @@ describe.each<[string, () => KeyValue]>([
   ['Redis', () => testBackend(server.freshDb()).backend.values],
   ['memory', () => new MemoryKeyValue()],
 ])('the key-value store in %s', (_, open) => {
-  test('setWithFields replaces the value and merges the hash fields, and delete removes both', async () => {
+  test('a write replaces the value and merges the hash fields, and delete removes both', async () => {
     const values = open();
     expect(await values.getFields('items')).toEqual({});
-    await values.setWithFields('point', '1', 'items', { 0: 'a', x: 'é' }, 600);
-    await values.setWithFields('point', '2', 'items', { 1: 'b' }, 600);
-    await values.setWithFields('point', '3', 'items', {}, 600);
+    await writeProgress(values, ['point', 'items'], { 0: 'a', x: 'é' }, '1');
+    await writeProgress(values, ['point', 'items'], { 1: 'b' }, '2');
+    await writeProgress(values, ['point', 'items'], {}, '3');
     expect(await values.get('point')).toBe('3');
     expect(await values.getFields('items')).toEqual({ 0: 'a', x: 'é', 1: 'b' });
     await values.delete('point', 'items');
@@ -59,7 +60,7 @@ describe.each<[string, () => KeyValue]>([
     const values = open();
     const of = (call: string) => ({ key: 'point', hash: 'items', call, takesFront: true });
     const read = (call: string) => applyToProgress(values, of(call), { kind: 'read', withFields: true });
-    await values.setWithFields('point', 'old', 'items', { x: '1' }, 600);
+    await writeProgress(values, ['point', 'items'], { x: '1' }, 'old');
     const old = { checkpoint: 'old', fields: { x: '1' }, isFlagged: false };
     expect([await read('a'), await read('b')]).toEqual([old, old]);
     const write = { checkpoint: '', keepsCheckpoint: true, fields: {}, drop: [], seconds: 600 };
@@ -68,10 +69,10 @@ describe.each<[string, () => KeyValue]>([
   });
 });
 
-test('setWithFields gives the value and the hash the same TTL', async () => {
+test('a write gives the value and the hash the same TTL', async () => {
   const url = server.freshDb();
   const { values } = testBackend(url).backend;
-  await values.setWithFields('point', '1', 'items', { a: '1' }, 600);
+  await writeProgress(values, ['point', 'items'], { a: '1' }, '1');
   const redis = testConnection(url);
-  expect([await lifetime(redis, 'point'), await lifetime(redis, 'items')]).toEqual([600, 600]);
+  expect([await lifetime(redis, 'point'), await lifetime(redis, 'items')]).toEqual([86_400, 86_400]);
 });

@@ -52,7 +52,6 @@ describe('without result_backend', () => {
     ['values.get', 'checkpoints', ({ values }) => values.get('k')],
     ['values.getMany', 'checkpoints', ({ values }) => values.getMany(['k'])],
     ['values.set', 'checkpoints', ({ values }) => values.set('k', 'v', 60)],
-    ['values.setWithFields', 'checkpoints', ({ values }) => values.setWithFields('k', 'v', 'h', {}, 60)],
     ['values.delete', 'checkpoints', ({ values }) => values.delete('k')],
     ['values.append', 'job logs', ({ values }) => values.append('k', ['line'], 10, 60)],
     ['values.takeTurn', 'throttles', ({ values }) => values.takeTurn('k', 1, 60)],

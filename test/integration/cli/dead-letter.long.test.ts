@@ -64,11 +64,10 @@ test('dead-letter lists, shows and requeues messages, and discards them only aft
 
   const listed = await deadLetter(['list']);
   expect(listed.stdout.split('\n').map((line) => line.split('  ')[0])).toEqual([garbage, pickled, '']);
-  const first = JSON.parse((await deadLetter(['list', '--json-object', '--limit', '1'])).stdout) as DeadLetterPage;
+  const first = JSON.parse((await deadLetter(['list', '--json', '--limit', '1'])).stdout) as DeadLetterPage;
   expect(first).toMatchObject({ dead_letters: [{ id: garbage }], next_cursor: garbage });
-  const rest = await deadLetter(['list', '--json-object', '--limit', '1', '--cursor', garbage]);
+  const rest = await deadLetter(['list', '--json', '--limit', '1', '--cursor', garbage]);
   expect(JSON.parse(rest.stdout)).toMatchObject({ dead_letters: [{ id: pickled }], next_cursor: null });
-  expect(JSON.parse((await deadLetter(['list', '--json'])).stdout)).toMatchObject([{ id: garbage }, { id: pickled }]);
   expect((await deadLetter(['list', '--cursor', 'x'])).stderr).toContain('"x" is not a cursor');
   const shown = [await deadLetter(['show', pickled]), await deadLetter(['show', garbage])].map(({ stdout }) => stdout);
   expect(shown[0]).toMatch(/^body: b'\\xc2\\x80\\x04\.' \(invalid pickle at byte 1/mu);

@@ -164,7 +164,7 @@ test('doctor reports eviction, missing persistence and a read-only replica, and 
   const { code, stdout } = await doctor(server.url, '--json');
   expect([code, JSON.parse(stdout)]).toEqual([
     1,
-    expect.arrayContaining([{ cost: 'loses', text: expect.stringContaining('nothing listens there') }]),
+    { findings: expect.arrayContaining([{ cost: 'loses', text: expect.stringContaining('nothing listens there') }]) },
   ]);
 });
 

@@ -3,8 +3,9 @@
  * project that is mounted into the image. Each feature must work as it does with one copy.
  */
 import { beforeAll, describe, expect, test } from '@jest/globals';
+import { spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { cpSync, symlinkSync } from 'node:fs';
+import { cpSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac, Decimal } from '../../../src/index.ts';
 import { message } from '../../support/bad-messages.ts';
@@ -25,6 +26,22 @@ beforeAll(() => {
   });
   cpSync(join(root, 'package.json'), join(checkout, 'package.json'));
   symlinkSync(join(root, 'node_modules'), join(checkout, 'node_modules'), 'dir');
+});
+
+test.each([
+  ['worker', "'99.0.0'", '99.0.0'],
+  ['queues', "'99.0.0'", '99.0.0'],
+  ['queues', 'true', '1.x or older'],
+])('the command %s refuses an app that is marked %s', (command, mark, version) => {
+  const cwd = tempFolder();
+  writeFileSync(join(cwd, 'tasks.mjs'), `export const app = { [Symbol.for('celeriac.app')]: ${mark} };`);
+  const { status, stderr } = spawnSync(process.execPath, [join(root, 'dist/cli/main.js'), command], {
+    cwd,
+    env: {},
+    encoding: 'utf8',
+  });
+  expect([status, stderr]).toEqual([2, expect.stringContaining(`tasks.mjs uses celeriac ${version}, but`)]);
+  expect(stderr).toContain('npx celeriac');
 });
 
 /** Arguments that JavaScript would write differently: a whole float, numeric keys, and a whole float in a registered type. */

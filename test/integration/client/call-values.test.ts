@@ -48,24 +48,18 @@ describe('stamps', () => {
     expect(runs).toBe(1);
   });
 
-  test('they are sent without stampedHeaders, unless one would overwrite a field of the result', async () => {
+  test('they are sent without stampedHeaders', async () => {
     const task = shop.app.task('work', { bind: true }, ({ request }) => request.stamps);
     await shop.start();
-    expect(await resultOf(task.applyAsync({ stamps: { order: '7', status: 'new' } }))).toEqual({ order: '7' });
+    expect(await resultOf(task.applyAsync({ stamps: { order: '7', queue: undefined } }))).toEqual({ order: '7' });
   });
 
-  test('the sender warns once of each unlisted name that Celery uses', async () => {
+  test.each(['origin', 'status'])('the name %s, which Celery uses, is refused unless it is listed', async (name) => {
     const task = shop.app.task('stamped', { bind: true }, ({ request }) => request.stamps);
-    const stamps = { order: '7', origin: 'web', status: 'new', queue: undefined };
-    await task.applyAsync({ stamps, stampedHeaders: ['order'] });
-    expect(shop.warnings()).toEqual([]);
+    const stamps = { order: '7', [name]: 'new' };
+    await expect(task.applyAsync({ stamps })).rejects.toThrow(`the stamp "${name}" has a name that Celery uses`);
     await shop.start();
-    await task.applyAsync({ stamps });
-    expect(await resultOf(task.applyAsync({ stamps }))).toEqual({ order: '7', origin: 'web' });
-    expect(shop.warnings()).toEqual([
-      expect.stringContaining('Task stamped: the stamp "origin" breaks a retry on a Python worker'),
-      expect.stringContaining('Task stamped: the stamp "status" is not sent'),
-    ]);
+    expect(await resultOf(task.applyAsync({ stamps, stampedHeaders: ['order'] }))).toEqual({ order: '7' });
   });
 });
 
@@ -226,24 +220,6 @@ test.each(['link', 'linkError'])('a job that is paused and resumed in its queue 
   await shop.start();
   await until('the linked task has run', () => calls > 0, 20_000);
   expect(calls).toBe(1);
-});
-
-test('an arrow function in autoretryFor does not disable the classes after it', async () => {
-  const options = { bind: true, autoretryFor: [(() => true) as never, RangeError], defaultRetryDelay: 0 } as const;
-  const task = shop.app.task('flaky', options, ({ request }) => request.retries || Promise.reject(new RangeError('x')));
-  await shop.start();
-  expect(await resultOf(task.delay())).toBe(1);
-});
-
-test.each(['applyAsync', 'createJob', 'signature', 'sendTask'])('an undefined option is omitted in %s', async (way) => {
-  const { app, jobs } = openShop(server.freshDb(), { taskRoutes: { report: { queue: 'reports' } } });
-  const task = app.task(way === 'sendTask' ? 'report' : way, { queue: 'reports', expires: 600 }, () => null);
-  const options: object = { queue: undefined, expires: undefined, priority: undefined };
-  if (way === 'createJob') await jobs.createJob(task, options);
-  else if (way === 'sendTask') await app.sendTask('report', options);
-  else await (way === 'signature' ? task.s() : task).applyAsync(options);
-  const { headers } = JSON.parse(String(await app.broker.command('RPOP', 'reports'))) as { headers: object };
-  expect(headers).toHaveProperty('expires', way === 'sendTask' ? null : expect.any(String));
 });
 
 describe('a warning changes no outcome', () => {

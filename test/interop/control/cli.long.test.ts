@@ -134,8 +134,6 @@ describe('output and exit codes of the CLI', () => {
       status: 'FAILURE',
       task_id: id,
       date_done: expect.any(String),
-      taskId: id,
-      dateDone: expect.any(String),
     });
     expect(await run(ours, ['result', 'no-such-id', '--timeout', '0.2'])).toMatchObject({ code: 1 });
   });

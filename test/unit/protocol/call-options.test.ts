@@ -3,6 +3,7 @@ import { afterAll, expect, test } from '@jest/globals';
 import { readEntry } from '../../../src/beat/entries.ts';
 import { chain } from '../../../src/canvas/canvas.ts';
 import { Celeriac } from '../../../src/app/app.ts';
+import { checkedOptions } from '../../../src/protocol/call-options.ts';
 
 // No broker listens here: invalid options must be rejected before anything is sent.
 const app = new Celeriac('options', { brokerUrl: 'redis://127.0.0.1:1/0' });
@@ -20,4 +21,12 @@ test.each<[string, () => unknown]>([
   ['a beat entry', () => readEntry('nightly', { task: 'tasks.add', schedule: 60, options })],
 ])('an invalid call option causes the same error in %s', async (_what, call) => {
   await expect((async () => call())()).rejects.toThrow(told);
+});
+
+test.each(['1800', '3600', '7200', '2592000'])('expires: "%s" means seconds', (expires) => {
+  expect(checkedOptions({ expires })).toEqual({ expires: Number(expires) });
+});
+
+test.each(['2030', '2700'])('expires: "%s" is refused, because it can be a year', (expires) => {
+  expect(() => checkedOptions({ expires })).toThrow('can be seconds or a date. Give a number or a Date');
 });

@@ -2,7 +2,7 @@
 -- Counterpart: CHORD_PART_RETURN_LUA of celery/backends/redis.py, 5.7.0, which uses the same keys but one part per
 -- call.
 --
--- KEYS  per part: the 8 keys of the chord (ResultKeys.chord)
+-- KEYS  per part: the 7 keys of the chord (ResultKeys.chord)
 -- ARGV  '1' if parts are stored in a sorted set, '0' for a list; TTL of the counters and TTL of the saved header, in
 --       seconds (0: no expiry); TTL of the completion lock in milliseconds; bytes to skip when comparing prefixes.
 --       Then per part: score (`+inf` if it has no index), task id, caller's token, encoded part, '1' if it succeeded,
@@ -17,7 +17,6 @@
 -- A redelivered part is counted once. Workers before Celery 5.7 do not maintain the set of counted parts, so a part
 -- with an index is also looked up in the sorted set. There, a success replaces any other outcome, unless it is
 -- compressed.
---- @include "backend/redis/lua/chord-lock.lua"
 
 local ordered, ttl, header_ttl = ARGV[1] == '1', tonumber(ARGV[2]), tonumber(ARGV[3])
 local lock_ms, skip = ARGV[4], tonumber(ARGV[5])
@@ -27,12 +26,19 @@ local function starts_with(member, prefix)
   return string.sub(member, 1 + skip, #prefix) == string.sub(prefix, 1 + skip)
 end
 
+-- Returns the lock's value ('done' or another caller's token), or nil if the lock is free or belongs to `token`.
+local function other_owner(lock, token)
+  local owner = redis.call('GET', lock)
+  if owner and owner ~= token then return owner end
+  return nil
+end
+
 local function add(i)
-  local k, a = 8 * (i - 1), 5 + 7 * (i - 1)
-  local j, t, s, d, c, header, legacy, ids = unpack(KEYS, k + 1, k + 8)
+  local k, a = 7 * (i - 1), 5 + 7 * (i - 1)
+  local j, t, s, d, c, header, ids = unpack(KEYS, k + 1, k + 7)
   local score, id, token, member, success, prefix, success_prefix = unpack(ARGV, a + 1, a + 7)
   local size = redis.call('GET', s)
-  local owner = other_owner(c, legacy, token)
+  local owner = other_owner(c, token)
   if owner == 'failed' then return 'done' end
   if owner == 'done' then
     -- The lock key says 'done', so an earlier chord with this group id has finished. This header task is either a late
@@ -42,7 +48,7 @@ local function add(i)
     -- removed too.
     if redis.call('EXISTS', d) == 0 then redis.call('DEL', j, ids) end
     if size then redis.call('DEL', c) end
-    owner = size and other_owner(c, legacy, token)
+    owner = size and other_owner(c, token)
   end
 
   local part_key, has_index = id .. ':' .. score, ordered and score ~= '+inf'
@@ -77,11 +83,11 @@ local function add(i)
   if not total or not more then error({ err = 'the size of the chord is no number: ' .. string.sub(size, 1, 80) }) end
   if redis.call(ordered and 'ZCARD' or 'LLEN', j) < total + more then return 'counted' end
   if owner then return 'busy' end
-  take_lock(c, legacy, token, lock_ms)
+  redis.call('SET', c, token, 'PX', lock_ms)
   return 'complete'
 end
 
-for i = 1, #KEYS / 8 do
+for i = 1, #KEYS / 7 do
   local ok, reply = pcall(add, i)
   if not ok then
     local reason = type(reply) == 'table' and reply.err or tostring(reply)
@@ -93,12 +99,12 @@ for i = 1, #KEYS / 8 do
     -- Any other error means that this chord's keys hold invalid data, so the chord must be marked as failed. Every
     -- header task will hit the same error. Reply 'refused' only to the caller that gets the chord's lock, so that the
     -- failure is reported once.
-    local c, legacy, token = KEYS[8 * i - 3], KEYS[8 * i - 1], ARGV[5 + 7 * (i - 1) + 3]
-    local lock_read, owner = pcall(other_owner, c, legacy, token)
+    local c, token = KEYS[7 * i - 2], ARGV[5 + 7 * (i - 1) + 3]
+    local lock_read, owner = pcall(other_owner, c, token)
     if lock_read and owner then
       reply = (owner == 'done' or owner == 'failed') and 'done' or 'busy'
     else
-      take_lock(c, legacy, token, lock_ms)
+      redis.call('SET', c, token, 'PX', lock_ms)
       reply = { 'refused', reason }
     end
   end

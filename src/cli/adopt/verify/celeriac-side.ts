@@ -1,13 +1,12 @@
 /** celeriac's side of the exchange: a client and an isolated worker in this process, with the project's settings. */
 import { hostname } from 'node:os';
-import { isDeepStrictEqual } from 'node:util';
 import { chooseBackend } from '../../../backend/choice.ts';
 import { brokerSettings } from '../../../broker/base/settings.ts';
 import { Places } from '../../../broker/places/places.ts';
 import { Bindings } from '../../../broker/routing/bindings.ts';
 import { Celeriac } from '../../../app/app.ts';
 import { isGiven, type Config, type Settings } from '../../../config/config.ts';
-import { camelCase, SETTING_NAMES, SETTINGS } from '../../../config/table.ts';
+import { camelCase, SETTING_NAMES } from '../../../config/table.ts';
 import type { Logger } from '../../../log.ts';
 import { decodeEnvelope } from '../../../protocol/envelope.ts';
 import { PythonError, TaskError } from '../../../protocol/exceptions.ts';
@@ -173,10 +172,7 @@ export class CeleriacSide implements Side {
 
 function probeSettings(config: Config): Settings {
   const values = config as unknown as Readonly<Record<string, unknown>>;
-  // `isGiven` knows nothing of a config from an older installed copy of celeriac, so also compare with the default.
-  const given = SETTING_NAMES.filter(
-    (name) => isGiven(config, name) || !isDeepStrictEqual(values[camelCase(name)], SETTINGS[name].default),
-  );
+  const given = SETTING_NAMES.filter((name) => isGiven(config, name));
   const entries = given.filter((name) => !APP_SETTINGS.test(name)).map((name) => [name, values[camelCase(name)]]);
   return { ...(Object.fromEntries(entries) as Settings), ...PROBE_SETTINGS };
 }

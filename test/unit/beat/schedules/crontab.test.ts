@@ -155,3 +155,7 @@ describe('a crontab with a time zone or the last day of the month', () => {
     expect(() => crontab(options as CrontabOptions)).toThrow(message);
   });
 });
+
+test.each([[60], [0, 9], [{ hour: 9 }, { timezone: 'Asia/Tokyo' }]])('crontab(%j, ...) is refused', (...args) => {
+  expect(() => Reflect.apply(crontab, undefined, args)).toThrow('crontab() takes one object');
+});

@@ -5,6 +5,7 @@ import { Celeriac } from '../../../../../src/index.ts';
 import type { TaskContext } from '../../../../../src/tasks/context/context.ts';
 import { isSuspension } from '../../../../../src/tasks/outcome/predicates.ts';
 import { newJob } from './runs.ts';
+import { writeProgress } from '../../../../support/write-progress.ts';
 
 /** It never connects. */
 const app = new Celeriac('shop', { resultBackend: 'redis://127.0.0.1:1' });
@@ -23,7 +24,7 @@ async function statesAfterWait(handler: (task: TaskContext) => Promise<unknown>)
   expect(isSuspension(await run(handler).catch((error: unknown) => error))).toBe(true);
   const values = await run.runtime.values();
   const fields = { 'celeriac:value:go': 'true' };
-  await values.setWithFields(keys.checkpoint('id'), '{}', keys.results('id'), fields, 86_400, { keepsValue: true });
+  await writeProgress(values, [keys.checkpoint('id'), keys.results('id')], fields);
   run.runtime.states.length = 0;
   jest.spyOn(Date, 'now').mockImplementation(() => realNow() + 3_600_000);
   await run(handler, WAKE);

@@ -8,6 +8,7 @@ import { isRetry, isSuspension } from '../../../../../../src/tasks/outcome/predi
 import type { TaskRequest } from '../../../../../../src/tasks/outcome/request.ts';
 import { runTask } from '../../../../../../src/testing/run-task.ts';
 import { fail, newJob } from '../runs.ts';
+import { writeProgress } from '../../../../../support/write-progress.ts';
 
 type Handler = (task: TaskContext) => Promise<unknown>;
 
@@ -35,7 +36,7 @@ function jobOf(handler: Handler) {
   const fields = async () => (await runtime.values()).getFields(keys.results('id'));
   const write = async (changes: Record<string, string>) => {
     const values = await runtime.values();
-    await values.setWithFields(keys.checkpoint('id'), '{}', keys.results('id'), changes, 86_400, { keepsValue: true });
+    await writeProgress(values, [keys.checkpoint('id'), keys.results('id')], changes);
   };
   const send = (name: string, value: unknown) =>
     write({ [`celeriac:value:${name}`]: JSON.stringify(value), [`celeriac:arrival:${name}`]: String(Date.now()) });
