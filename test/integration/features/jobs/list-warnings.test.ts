@@ -63,9 +63,10 @@ describe.each(['pause', 'failure'] as const)('with a %s before row 2', (stop) =>
     expectAllRows();
   });
 
-  test('the results of such a query lack a row, with a warning', async () => {
-    expect(await play((task) => collect(task, unsent()))).toEqual({ results: [0, 2, 3, 4], processed: 4, total: 4 });
-    expect(shop.warnings()).toEqual([expect.stringContaining('its collected results lack finished items')]);
+  test('the results of such a query include the row that has left it', async () => {
+    const outcome = await play((task) => collect(task, unsent()));
+    expect(outcome).toEqual({ results: [0, 2, 3, 4, 1], processed: 5, total: 5 });
+    expectAllRows();
   });
 
   test('the results are whole if an earlier step returns the rows', async () => {
@@ -73,10 +74,11 @@ describe.each(['pause', 'failure'] as const)('with a %s before row 2', (stop) =>
     expectAllRows();
   });
 
-  test('batches that are named by their first row skip a row, with a warning', async () => {
-    await play((task) => sendBatches(task, unsent(), byFirstRow));
-    expect(sent).toEqual([0, 1, 3, 4]);
-    expect(shop.warnings()).toEqual([expect.stringContaining('may have new rows, which are skipped')]);
+  test('batches that are named by their first row fail before they skip a row', async () => {
+    await expect(play((task) => sendBatches(task, unsent(), byFirstRow))).rejects.toThrow(
+      /the finished batch 0 has other rows.*Return the rows from an earlier step/u,
+    );
+    expect(sent).toEqual([0, 1]);
   });
 
   test.each([
@@ -87,9 +89,9 @@ describe.each(['pause', 'failure'] as const)('with a %s before row 2', (stop) =>
     expectAllRows();
   });
 
-  test('shifted batches without ids fail, and the error says how to name them', async () => {
+  test('shifted batches without ids fail, and the error names the cure', async () => {
     await expect(play((task) => sendBatches(task, unsent()))).rejects.toThrow(
-      /must name all its rows.*return the list from an earlier step/u,
+      /idOf.*return the list from an earlier step/u,
     );
   });
 

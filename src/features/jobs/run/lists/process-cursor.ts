@@ -42,7 +42,7 @@ export interface CursorOptions<Item, State = undefined> {
   readonly message?: (item: Item, index: number) => string;
   /**
    * The initial value of an object or array. It is copied as JSON, so it must be plain data. The callback receives the
-   * copy as its third argument. That copy is saved with the cursor, and changes to the original are lost.
+   * copy as its third argument. That copy is saved with the cursor, and a change to the original throws.
    */
   readonly state?: State;
 }
@@ -83,7 +83,7 @@ export async function processCursor<Item, Cursor, State>(
   const loop = new ItemLoop('processWithCursor', ports, options, write);
   checkArguments(source, options);
   const saved = ((await ports.checkpoint.load()) ?? {}) as Saved;
-  const state = options.state === undefined ? null : new SharedState<State>(ports.task, options.state, saved.state);
+  const state = options.state === undefined ? null : new SharedState<State>(options.state, saved.state);
   let { cursor, processed = 0, duplicate = null, changed_type: changedType = null } = saved;
   if (duplicate !== null) throw duplicateError(duplicate);
   if (processed > 0) await ports.onSkip?.();
@@ -141,7 +141,6 @@ export async function processCursor<Item, Cursor, State>(
 
   await loop.run(entries(), {
     isFull: () => ahead.size >= MAX_ITEMS_AHEAD,
-    onEnd: () => state?.checkUse(each),
     paused: () => [processed, total, `Paused after ${processed}`],
     isPauseAsked: () =>
       performance.now() - checkedAt >= PAUSE_CHECK_INTERVAL_MS &&

@@ -48,6 +48,8 @@ export class Steps {
   readonly #starts = new Map<string, Start>();
   /** The waits that have failed before the handler awaited them. */
   readonly #unseenFailures = new Map<Activity, unknown>();
+  /** What the lists that have thrown have seen, by path. */
+  readonly #seen = new Map<string, LoopPlace['seen']>();
   readonly #beganAtMs = Date.now();
   #hasThrown = false;
   #hasWarned = false;
@@ -127,7 +129,9 @@ export class Steps {
     const interruption = this.#interruptionOf(parent);
     if (interruption !== undefined) return rethrow(interruption);
     const activity = outer.open('loop');
+    const seen = this.#seen.get(path) ?? new WeakMap();
     const place: LoopPlace = {
+      seen,
       checkpoint: isFirstList ? checkpoint : journal.loop(path),
       isNested: parent.nearest('item') !== undefined,
       hasEnded: () => this.#hasEnded(parent),
@@ -146,6 +150,7 @@ export class Steps {
       this.#runner
         .loop(() => run(place))
         .catch((error: unknown) => {
+          this.#seen.set(path, seen);
           parent.noteThrown(error);
           throw error;
         }),

@@ -1,11 +1,9 @@
-/** A `state` that the items change in the wrong place: the warning, the result of its advice, and the uses without one. */
+/** A `state` that the items change in the wrong place: the error, the result of its advice, and the correct uses. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import type { TaskContext } from '../../../../src/index.ts';
-import { runTask } from '../../../../src/testing/index.ts';
 import { useRedis } from '../../../support/fixture.ts';
 import { openShop, resultOf } from '../../../support/shop.ts';
-import { until } from '../../../support/until.ts';
 
 const server = useRedis();
 let shop: ReturnType<typeof openShop>;
@@ -15,7 +13,7 @@ type Handler = (task: TaskContext) => Promise<unknown>;
 type Count = { count: number };
 
 const ROWS = [...Array(20).keys()];
-const WARNING = expect.stringContaining('saves only a JSON copy of the option state');
+const CHANGED = 'only its copy is saved. Make every change to the third argument';
 
 const define = (handler: Handler) => shop.app.task(randomUUID(), { bind: true, job: true }, handler);
 
@@ -64,11 +62,6 @@ describe.each(['list', 'cursor'])('the state of a %s', (kind) => {
       await loop(task, (_row) => (state.count += 1), state);
       return state.count;
     },
-    async 'counts in a local variable'(task) {
-      let count = 0;
-      await loop(task, (_row, _index) => (count += 1), { count });
-      return count;
-    },
     async 'changes the original only at a late item'(task) {
       const state = { count: 0 };
       await loop(task, (row, _index, _copy) => row === 18 && (state.count = 20), state);
@@ -88,43 +81,8 @@ describe.each(['list', 'cursor'])('the state of a %s', (kind) => {
     },
   };
 
-  describe.each(Object.entries(faulty))('with a callback that %s', (_name, handler) => {
-    test('causes one warning in an undisturbed run, whose result stays right', async () => {
-      expect(await undisturbed(handler)).toBe(20);
-      expect(shop.warnings()).toEqual([WARNING]);
-    });
-
-    test('causes that warning in runTask', async () => {
-      const { result, logs } = await runTask(define(handler));
-      expect(result).toBe(20);
-      expect(logs.filter(({ level }) => level.startsWith('warn')).map(({ message }) => message)).toEqual([WARNING]);
-    });
-  });
-
-  test('causes the warning in the run that loses a change, even if no later run makes one', async () => {
-    const result = await resumed(async (task) => {
-      const state = { rejected: [] as number[] };
-      await loop(task, (row, _index, _copy) => (row === 9 ? state.rejected.push(row) : pauseOnce(task, row)), state);
-      return state.rejected;
-    });
-    expect(result).toEqual([]);
-    expect(shop.warnings()).toEqual([WARNING]);
-  });
-
-  test('causes the warning in the run that loses a change by a wait', async () => {
-    const job = define(async (task) => {
-      const state = { rejected: [] as number[] };
-      const each = (row: number, _index: number, _copy: unknown) =>
-        row === 9 ? state.rejected.push(row) : row === 11 && task.waitFor('approval');
-      await loop(task, each, state);
-      return state.rejected;
-    });
-    await shop.start();
-    const id = await shop.jobs.createJob(job.name);
-    await until('the job is suspended', () => shop.warnings().length > 0);
-    await shop.jobs.sendToJob(id, 'approval', true);
-    expect(await shop.app.asyncResult(id).get()).toEqual([]);
-    expect(shop.warnings()).toEqual([WARNING]);
+  test.each(Object.entries(faulty))('fails the job if the callback %s, also after a resume', async (_name, handler) => {
+    await expect(resumed(handler)).rejects.toThrow(CHANGED);
   });
 
   const START = Object.freeze({ count: 0, since: new Date(0), most: 5n });
@@ -134,7 +92,7 @@ describe.each(['list', 'cursor'])('the state of a %s', (kind) => {
   };
 
   test.each<[string, (task: TaskContext) => Promise<Count>]>([
-    ['changes the third argument, as the warning advises', (task) => loop(task, counting(task), { count: 0 })],
+    ['changes the third argument, as the error advises', (task) => loop(task, counting(task), { count: 0 })],
     ['starts from a frozen constant', (task) => loop<Count>(task, counting(task), START)],
     ['is wrapped', (task) => loop<Count>(task, (...all) => counting(task)(...all), { count: 0 })],
     [
@@ -150,22 +108,14 @@ describe.each(['list', 'cursor'])('the state of a %s', (kind) => {
         return loop(task, each, shown);
       },
     ],
-  ])('survives an interruption without a warning if the callback %s', async (_name, handler) => {
+  ])('survives an interruption if the callback %s', async (_name, handler) => {
     expect(await resumed(async (task) => (await handler(task)).count)).toBe(20);
     expect(shop.warnings()).toEqual([]);
   });
 
-  test('causes no warning if the callback takes the third argument and never needs to change it', async () => {
+  test('is returned as it was if the callback takes the third argument and never needs to change it', async () => {
     const each = (row: number, _index: number, rejected: number[]) => row < 0 && rejected.push(row);
     expect(await undisturbed((task) => loop(task, each, []))).toEqual([]);
     expect(shop.warnings()).toEqual([]);
-  });
-
-  test('is not serialized for the warning at each save', async () => {
-    let reads = 0;
-    const original = { toJSON: () => ((reads += 1), { count: 0 }) } as unknown as Count;
-    await runTask(define((task) => loop(task, (_row, _index, state) => (state.count += 1), original, { every: 1 })));
-    // Twice at the start, after items 1, 2, 4, 8 and 16, and at the end.
-    expect(reads).toBe(8);
   });
 });

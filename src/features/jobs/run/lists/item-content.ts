@@ -1,0 +1,32 @@
+/** Describes what an item contains, so that a later run can tell whether it has the same item. */
+import { createHash } from 'node:crypto';
+import { dumps } from '../../../../protocol/serializers/json.ts';
+
+/** The hashes of the objects that a list has seen, from before their callbacks could change them. */
+export type SeenContents = WeakMap<object, string | null>;
+
+export function hashOf(text: string): bigint {
+  return createHash('sha256').update(text).digest().readBigUInt64BE();
+}
+
+/** Returns the text of a primitive, the hash of an object, and null for a value that shows no content, such as a function or an instance with only private fields. */
+export function contentOf(value: unknown, seen: SeenContents): string | null {
+  if (typeof value === 'function') return null;
+  if (typeof value !== 'object' || value === null) return JSON.stringify(String(value));
+  let hash = seen.get(value);
+  if (hash === undefined) {
+    const text = textOf(value);
+    seen.set(value, (hash = text === '{}' ? null : hashOf(text).toString(16)));
+  }
+  return hash;
+}
+
+function textOf(value: object): string {
+  try {
+    return dumps(value);
+  } catch {
+    // A row with a function, a Set or a reference to its parent still has its plain columns.
+    const columns = Object.entries(value).filter(([, column]) => Object(column) !== column);
+    return JSON.stringify(Object.fromEntries(columns.map(([name, column]) => [name, String(column)])));
+  }
+}
