@@ -1,5 +1,5 @@
 /**
- * Generates docs/reference/settings.md from the table of settings. `npm run docs` writes it, and a test checks that it is
+ * Generates docs/settings.md from the table of settings. `npm run docs` writes it, and a test checks that it is
  * current.
  */
 import {

@@ -116,7 +116,7 @@ async function make(dir) {
   writeFileSync(join(gates, 'rows'), '');
   await must(
     'pause',
-    () => manager.getJobStatus(job),
+    () => manager.getJob(job),
     ({ status }) => status === 'paused',
   );
   mkdirSync(dir, { recursive: true });
@@ -190,7 +190,7 @@ async function check(dump) {
       const id = await manager.resumeJob(job);
       return (
         await until(
-          () => manager.getJobStatus(id),
+          () => manager.getJob(id),
           ({ status }) => status === 'completed',
         )
       ).result;

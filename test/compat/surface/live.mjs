@@ -69,7 +69,7 @@ for (const { snake, camel, variable } of settings) {
 for (const camel of Object.keys(defaults))
   if (camel !== 'warnings' && !settings.some((setting) => setting.camel === camel))
     facts.push([`setting ${camel}`, 'same', 'not documented']);
-// Read before the defaults of broker and result backend (docs/reference/settings.md).
+// Read before the defaults of broker and result backend (docs/settings.md).
 const host = { REDIS_HOST: 'somewhere' };
 const urls = {
   REDIS_URL: [{ REDIS_URL: 'redis://elsewhere/5' }, 'brokerUrl', 'elsewhere'],
