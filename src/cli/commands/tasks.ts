@@ -2,7 +2,6 @@
 import { Command } from 'commander';
 import type { Celeriac } from '../../app/app.ts';
 import type { PastTask, RerunReport } from '../../operations/history/history.ts';
-import { taskDocument } from '../../operations/history/task-document.ts';
 import type { Workflow } from '../../operations/workflow/workflow-types.ts';
 import { InputError } from '../../errors.ts';
 import type { TaskFilter } from '../../features/history/query.ts';
@@ -65,6 +64,7 @@ function listCommand(): Command {
           .filter(({ toMs }) => toMs >= (query.since?.getTime() ?? 0))
           .map(({ fromMs, toMs, reason }) => ({ from: iso(fromMs), to: iso(toMs), reason }));
         if (json === true) {
+          const { taskDocument } = await taskDocuments();
           printJson({ tasks: tasks.map(taskDocument), total, next_cursor: nextCursor, gaps });
           return;
         }
@@ -82,6 +82,9 @@ function listCommand(): Command {
     );
 }
 
+/** Loads the API schemas lazily, because the other commands do not need them. */
+const taskDocuments = () => import('../../manager/api/task-document.ts');
+
 function showCommand(): Command {
   return new Command('show')
     .description('Show one task: its arguments, its steps, its result or traceback, and its workflow.')
@@ -95,6 +98,7 @@ function showCommand(): Command {
           const { summary } = await app.why(id);
           throw new CommandError(EX_FAILURE, printable(`Error: the history has no task ${id}. ${summary}`));
         }
+        const { taskDocument } = await taskDocuments();
         if (json === true) {
           printJson(taskDocument(task));
           return;

@@ -1,10 +1,8 @@
 /** Dependencies and request helpers shared by all routes. */
 import type { Request } from 'express';
-import type { z } from 'zod';
 import type { Condition } from '../../operations/health/condition.ts';
 import type { JobManager } from '../manager.ts';
 import type { Audit } from './audit.ts';
-import type { WarningList } from './documents.ts';
 import type { EventSenders } from './event-senders.ts';
 import type { Health } from './health.ts';
 import type { ApiMetrics } from './metrics.ts';
@@ -13,8 +11,6 @@ import type { RedisHealth } from './redis-health.ts';
 import type { JobStreams } from './stream.ts';
 import type { System } from './system.ts';
 import type { JobSockets } from './websocket.ts';
-
-export type Warning = Readonly<z.output<typeof WarningList>['warnings'][number]>;
 
 /** A finding of `celeriac doctor`. Only those that the console can act on have a kind, subject and summary. */
 export type Finding = Pick<Condition, 'cost' | 'text'> &

@@ -1,14 +1,14 @@
 /** Describes what a response about past tasks covers, what it lacks, and which setting provides that. */
-import type { z } from 'zod';
 import type { Celeriac } from '../../app/app.ts';
 import type { Gap } from '../../features/history/chunk.ts';
 import type { Coverage } from '../../features/history/coverage.ts';
 import { parseStates, type TaskFilter } from '../../features/history/query.ts';
 import type * as documents from './documents.ts';
-import { isoTime, pluralize } from './operations/operation.ts';
+import type { Source } from './to-document.ts';
+import { pluralize } from './operations/operation.ts';
 
-type CoverageDocument = z.output<typeof documents.Coverage>;
-type Missing = CoverageDocument['missing'][number];
+type Covered = Source<typeof documents.Coverage>;
+type Missing = Covered['missing'][number];
 
 /** The numbers of tasks in a response of which something is not known. */
 export type Unknowns = Partial<Record<'queue' | 'wait' | 'name' | 'rare-names', number>>;
@@ -38,7 +38,7 @@ export async function coverageOfTasks(
   app: Celeriac,
   { since, state, group, error }: TaskFilter,
   unknowns: Unknowns,
-): Promise<CoverageDocument> {
+): Promise<Covered> {
   const coverage = await app.history.coverage();
   const { sinceMs, failuresSinceMs, gaps, limitedBy } = coverage;
   const fromMs = since?.getTime() ?? -Infinity;
@@ -52,7 +52,7 @@ export async function coverageOfTasks(
     const text = `Older ${what} have been removed from the history. Raise ${setting} to keep more.`;
     missing.push({ what: 'older', count: null, setting, text });
   }
-  return documentOf(coverage, { sinceMs, gaps, fromMs }, missing);
+  return { ...coverage, gaps: gapsSince(gaps, fromMs), missing };
 }
 
 /**
@@ -63,11 +63,11 @@ export async function coverageOfStatistics(
   app: Celeriac,
   { fromMs, needsEvents }: { readonly fromMs: number; readonly needsEvents: boolean },
   unknowns: Unknowns,
-): Promise<CoverageDocument> {
+): Promise<Covered> {
   const coverage = await app.history.coverage();
   const { sinceMs, gaps } = coverage.statistics;
   const missing = [...recorderMissing(app, coverage), ...(needsEvents ? eventsMissing(coverage) : [])];
-  return documentOf(coverage, { sinceMs, gaps, fromMs }, [...missing, ...missingOf(unknowns)]);
+  return { ...coverage, sinceMs, gaps: gapsSince(gaps, fromMs), missing: [...missing, ...missingOf(unknowns)] };
 }
 
 /** Explains why the rates of a queue are not known. */
@@ -78,24 +78,8 @@ export const RATES_MISSING: Missing = {
   text: `Rates are counted in Redis while a queue has a backlog. Otherwise they are derived from the events of workers. For Python workers, that needs ${SENT_EVENT} where the tasks are sent.`,
 };
 
-export function gapDocuments(gaps: readonly Gap[], sinceMs: number): CoverageDocument['gaps'] {
-  return gaps
-    .filter(({ toMs }) => toMs >= sinceMs)
-    .map(({ fromMs, toMs, reason }) => ({ from: isoTime(fromMs), to: isoTime(toMs), reason }));
-}
-
-function documentOf(
-  { isRecording, failuresSinceMs }: Coverage,
-  { sinceMs, gaps, fromMs }: { sinceMs: number | null; gaps: readonly Gap[]; fromMs: number },
-  missing: Missing[],
-): CoverageDocument {
-  return {
-    is_recording: isRecording,
-    since: sinceMs === null ? null : isoTime(sinceMs),
-    failures_since: failuresSinceMs === null ? null : isoTime(failuresSinceMs),
-    gaps: gapDocuments(gaps, fromMs),
-    missing,
-  };
+export function gapsSince(gaps: readonly Gap[], sinceMs: number): Gap[] {
+  return gaps.filter(({ toMs }) => toMs >= sinceMs);
 }
 
 function recorderMissing({ config }: Celeriac, { isRecording }: Coverage): Missing[] {

@@ -1,6 +1,7 @@
 /**
- * Schemas of the API's responses. They type the handlers, appear in the OpenAPI document, and give the web console its
- * types. The console is compiled without the types of Node.js, so import only modules that do not need them.
+ * Schemas of the API's responses. From each follow what its handler returns, the conversion of that to JSON
+ * (to-document.ts), the OpenAPI document and the web console's types. The console is compiled without the types of
+ * Node.js, so import only modules that do not need them.
  */
 import { z } from 'zod';
 import { PLACES } from '../../broker/places/place-names.ts';
@@ -11,9 +12,11 @@ import { HISTORY_STATES } from '../../features/history/record.ts';
 import { PERIODS, QUEUE_PERIODS } from '../../features/history/statistics/periods.ts';
 import { JOB_STATUSES } from '../../features/jobs/store/format/status.ts';
 import { STEP_STATES } from '../../features/jobs/store/format/step-states.ts';
+import { from, orElse, time } from './to-document.ts';
 
 export const anyObject = z.record(z.string(), z.unknown());
 const nullableString = z.string().nullable();
+const stringOrAbsent = orElse(null, nullableString);
 const state = z.enum(HISTORY_STATES);
 const note = nullableString.describe('How the state is known, unless an event has reported it');
 const scope = z
@@ -34,6 +37,25 @@ const waitingSteps = z.array(
 
 const jobError = z.object({ type: z.string(), message: z.string(), traceback: nullableString }).nullable();
 
+const jobStep = z.object({
+  name: z.string(),
+  state: z.enum(STEP_STATES),
+  attempts: z.int(),
+  duration: z.number().nullable().describe('Seconds that the last attempt took, including its waits'),
+  error: nullableString,
+  task_id: z.string().optional().describe('For a step that runs another task, the id of its last call'),
+  kind: waitKind.optional().describe('What the step waits for. Absent for a function'),
+  started_at: z.string().optional().describe('When the last attempt started'),
+  until: z.string().optional().describe('When the sleep ends or the wait times out'),
+  retry_at: z.string().optional().describe('If the step waits for its next attempt, when that is due'),
+  parent: z.string().optional().describe('The name of the step around this one'),
+});
+
+const jobWaiting = z.object({
+  steps: waitingSteps.describe('Up to 100 steps that wait. Empty after a retry or a snooze'),
+  until: nullableString.describe('When the job runs again at the latest'),
+});
+
 export const JobDocument = z
   .object({
     job_id: z.string(),
@@ -47,42 +69,17 @@ export const JobDocument = z
     completed_at: nullableString,
     eta: nullableString,
     progress: anyObject.nullable().describe('current, total, percentage, message, and fields of the task'),
-    steps: z
-      .array(
-        z.object({
-          name: z.string(),
-          state: z.enum(STEP_STATES),
-          attempts: z.int(),
-          duration: z.number().nullable().describe('Seconds that the last attempt took, including its waits'),
-          error: nullableString,
-          task_id: z.string().optional().describe('For a step that runs another task, the id of its last call'),
-          kind: waitKind.optional().describe('What the step waits for. Absent for a function'),
-          started_at: z.string().optional().describe('When the last attempt started'),
-          until: z.string().optional().describe('When the sleep ends or the wait times out'),
-          retry_at: z.string().optional().describe('If the step waits for its next attempt, when that is due'),
-          parent: z.string().optional().describe('The name of the step around this one'),
-        }),
-      )
-      .describe(
-        'The last 1,000 started steps, or 100 once the job is completed. Empty in lists, and for a cancelled job',
-      ),
-    start_version: z
-      .int()
-      .nullable()
-      .describe(
-        "The task's version under which the job has started. Null in lists, and unless the job has stored progress",
-      ),
-    waiting: z
-      .object({
-        steps: waitingSteps.describe('Up to 100 steps that wait. Empty after a retry or a snooze'),
-        until: nullableString.describe('When the job runs again at the latest'),
-      })
-      .nullable()
-      .describe('Set while a running job waits between two runs'),
-    result: z.unknown(),
-    result_omitted: z
-      .boolean()
-      .describe('In lists: the result or error is larger than 64 KiB and left out. GET /jobs/{id} has it'),
+    steps: orElse([], z.array(jobStep)).describe(
+      'The last 1,000 started steps, or 100 once the job is completed. Empty in lists, and for a cancelled job',
+    ),
+    start_version: orElse(null, z.int().nullable()).describe(
+      "The task's version under which the job has started. Null in lists, and unless the job has stored progress",
+    ),
+    waiting: orElse(null, jobWaiting.nullable()).describe('Set while a running job waits between two runs'),
+    result: orElse(null, z.unknown()),
+    result_omitted: from('isResultOmitted', orElse(false, z.boolean())).describe(
+      'In lists: the result or error is larger than 64 KiB and left out. GET /jobs/{id} has it',
+    ),
     error: jobError,
     metadata: anyObject,
     scope: scope.describe('In GET /jobs/{id}: its values for celeriac_scope_headers, if it has any'),
@@ -98,7 +95,7 @@ export const JobDocument = z
       .describe(
         'After creating a job: why it may never run. After resume and restart: what of its canvas will not go on',
       ),
-    pause_requested: z.boolean(),
+    pause_requested: from('isPauseRequested', z.boolean()),
     worker: nullableString,
     problems: z.array(z.object({ key: z.string(), message: z.string() })),
   })
@@ -107,8 +104,8 @@ export const JobDocument = z
 export const SentValueDocument = z
   .object({
     job_id: z.string().describe('The job that has the value. It is another one if the given job was resumed'),
-    awaited: z.boolean().describe('False if no step waits for the value now'),
-    repeated: z.boolean().describe('True if the job already had the same value under this name'),
+    awaited: from('isAwaited', z.boolean()).describe('False if no step waits for the value now'),
+    repeated: from('isRepeated', z.boolean()).describe('True if the job already had the same value under this name'),
   })
   .meta({ id: 'SentValue' });
 
@@ -188,10 +185,7 @@ export const ProblemDocument = z
   })
   .meta({ id: 'Problem', description: 'RFC 9457' });
 
-const postponedUntil = z
-  .string()
-  .optional()
-  .describe('Set while a snooze with postponeLimit lets no task with this key start');
+const POSTPONED_UNTIL = 'Set while a snooze with postponeLimit lets no task with this key start';
 
 const WaitsFor = z.discriminatedUnion('kind', [
   z.object({
@@ -209,7 +203,7 @@ const WaitsFor = z.discriminatedUnion('kind', [
       .optional()
       .describe('With slot: no other reason was found, but the workers have not confirmed that they are full'),
   }),
-  z.object({ kind: z.literal('time'), until: z.string() }),
+  z.object({ kind: z.literal('time'), until: time }),
   z.object({ kind: z.literal('turn'), key: nullableString }),
   z.object({
     kind: z.literal('limit'),
@@ -223,7 +217,7 @@ const WaitsFor = z.discriminatedUnion('kind', [
     reserved: z.int().describe('Permits that are kept for tasks that are not running'),
     holders: z.array(z.object({ task_id: nullableString, state: z.enum(['running', 'reserved']) })),
     rate: nullableString,
-    postponed_until: postponedUntil,
+    postponed_until: time.optional().describe(POSTPONED_UNTIL),
   }),
   z.object({
     kind: z.literal('unique'),
@@ -327,7 +321,7 @@ export const DepartedWorkerList = z.object({
       status: z
         .enum(['lost', 'silent', 'stopped', 'gone'])
         .describe('lost: died. silent: its solo pool is busy or dead. stopped: shut down. gone: left unobserved'),
-      since: z.string().describe('Its last sign of life'),
+      since: from('sinceMs', time).describe('Its last sign of life'),
       is_back: z.boolean().describe('A worker with this name runs now'),
       was_restarted: z.boolean().describe('A worker with this name runs now, or has since started and shut down'),
       active: z.int().nullable().describe('Running tasks in its last heartbeat'),
@@ -359,50 +353,54 @@ export const CallerDocument = z.object({ user: z.string(), role: z.enum(['admin'
 
 export const ActionResult = z.object({ message: z.string().describe('Human-readable description of the outcome') });
 
-const PastTask = z
+export const PastTask = z
   .object({
     id: z.string(),
-    name: nullableString,
+    name: stringOrAbsent,
     state,
-    note,
-    time: z.string(),
-    queue: nullableString,
+    note: orElse(null, note),
+    time: from('atMs', time),
+    queue: stringOrAbsent,
     worker: nullableString,
-    args: nullableString.describe("Python's repr, with secrets hidden"),
-    kwargs: nullableString,
+    args: stringOrAbsent.describe("Python's repr, with secrets hidden"),
+    kwargs: stringOrAbsent,
     scope,
-    result: nullableString,
-    exception: nullableString,
-    traceback: nullableString.describe('Null in lists'),
-    runtime: z.number().nullable(),
-    retries: z.number(),
-    eta: nullableString,
+    result: stringOrAbsent,
+    exception: stringOrAbsent,
+    traceback: stringOrAbsent.describe('Null in lists'),
+    runtime: orElse(null, z.number().nullable()),
+    retries: orElse(0, z.number()),
+    eta: stringOrAbsent,
     root_id: z.string(),
-    parent_id: nullableString,
+    parent_id: stringOrAbsent,
     steps: z.array(
       z.object({
         state,
-        time: z.string(),
+        time: from('atMs', time),
         worker: z.string(),
-        exception: nullableString,
-        is_derived: z.boolean().describe('No event has reported this step'),
-        former_name: nullableString.describe('The name at this step, if the task has replaced itself since'),
+        exception: stringOrAbsent,
+        is_derived: orElse(false, z.boolean()).describe('No event has reported this step'),
+        former_name: stringOrAbsent.describe('The name at this step, if the task has replaced itself since'),
       }),
     ),
   })
   .meta({ id: 'PastTask' });
 
 const Gap = z.object({
-  from: z.string(),
-  to: z.string(),
+  from: from('fromMs', time),
+  to: from('toMs', time),
   reason: z.enum(['no-recorder', 'disconnected', 'fell-behind']),
 });
 
 export const Coverage = z
   .object({
     is_recording: z.boolean(),
-    since: nullableString.describe('How far back the data of this response reaches; null if nothing was recorded'),
-    failures_since: nullableString.describe('The oldest failure that is kept. Successes do not push failures out'),
+    since: from('sinceMs', time.nullable()).describe(
+      'How far back the data of this response reaches; null if nothing was recorded',
+    ),
+    failures_since: from('failuresSinceMs', time.nullable()).describe(
+      'The oldest failure that is kept. Successes do not push failures out',
+    ),
     gaps: z.array(Gap),
     missing: z.array(
       z.object({
@@ -433,7 +431,7 @@ export const ReceivedTaskList = z.object({
   tasks: z.array(
     PastTask.pick({ id: true, name: true, state: true, worker: true, note: true, exception: true }).extend({
       stage: z.enum(['running', 'waiting', 'ended']).describe('How far the worker had come with it when it left'),
-      time: z.string().describe('When it reached that stage'),
+      time: from('atMs', time).describe('When it reached that stage'),
     }),
   ),
   total: z.int(),
@@ -443,16 +441,18 @@ export const ReceivedTaskList = z.object({
 export const CountsDocument = z.object({
   minutes: z.array(
     z.object({
-      time: z.string(),
+      time: from('atMs', time),
       succeeded: z.int(),
       failed: z.int(),
       retried: z.int(),
-      wait: z.number().nullable().describe('Mean seconds from sending to the start; null if that is known of no task'),
-      runtime: z.number().nullable().describe('Mean seconds of successful runs'),
+      wait: from('waitSeconds', z.number().nullable()).describe(
+        'Mean seconds from sending to the start; null if that is known of no task',
+      ),
+      runtime: from('runSeconds', z.number().nullable()).describe('Mean seconds of successful runs'),
     }),
   ),
   is_recording: z.boolean(),
-  since: nullableString.describe('The time of the oldest event that is kept'),
+  since: from('sinceMs', time.nullable()).describe('The time of the oldest event that is kept'),
   gaps: z.array(Gap),
   coverage: Coverage,
 });
@@ -470,8 +470,8 @@ export const ErrorGroupList = z.object({
       count: z.int(),
       names: z.array(z.object({ name: z.string(), count: z.int() })).describe('The five most frequent task names'),
       name_count: z.int(),
-      first_seen: z.string().describe('The oldest kept failure of the group, also before `since`'),
-      last_seen: z.string(),
+      first_seen: from('firstAtMs', time).describe('The oldest kept failure of the group, also before `since`'),
+      last_seen: from('lastAtMs', time),
       last_task_id: z.string(),
     }),
   ),
@@ -501,9 +501,9 @@ const Figures = z
 
 export const TaskStatistics = z.object({
   period: z.enum(PERIODS),
-  from: z.string(),
-  to: z.string(),
-  previous_from: z.string().describe('The period before reaches from here to `from`'),
+  from: from('fromMs', time),
+  to: from('toMs', time),
+  previous_from: from('previousFromMs', time).describe('The period before reaches from here to `from`'),
   step: z.int().describe('Seconds per point of a series. The first point starts at `from`; the last is incomplete'),
   accuracy: z.number().describe('The largest relative error of p50 and p95'),
   rows: z.array(
@@ -529,8 +529,8 @@ const Rates = z.object({
 
 export const QueueStatistics = z.object({
   period: z.enum(QUEUE_PERIODS),
-  from: z.string(),
-  to: z.string(),
+  from: from('fromMs', time),
+  to: from('toMs', time),
   step: z.int().describe('Seconds per point of a series. The first point starts at `from`'),
   queues: z.array(
     z.object({
@@ -551,10 +551,10 @@ export const QueueStatistics = z.object({
 });
 
 export const RerunResult = ActionResult.extend({
-  sent: z.array(z.object({ id: z.string(), notes: z.array(z.string()) })),
+  sent: z.array(z.object({ id: from('taskId', z.string()), notes: z.array(z.string()) })),
   refused: z.array(
     z.object({
-      id: z.string(),
+      id: from('taskId', z.string()),
       reason: z.string(),
       needs_scope: z.array(z.string()).optional().describe('The headers to give as `scope`, if that is the reason'),
     }),
@@ -576,7 +576,7 @@ const Queue = z.object({
   oldest_seconds: z.number().nullable(),
   oldest_is_exact: z.boolean().describe('False if it counts from when a message without a send time was first seen'),
   consumers: z.array(z.string()),
-  paused_since: nullableString,
+  paused_since: time.nullable(),
 });
 
 const WaitingTask = z
@@ -589,8 +589,8 @@ const WaitingTask = z
     kwargs: nullableString,
     scope,
     is_truncated: z.boolean().describe('args or kwargs shows only a part of the arguments'),
-    eta: nullableString,
-    sent_at: nullableString.describe('Null for messages from Python'),
+    eta: time.nullable(),
+    sent_at: time.nullable().describe('Null for messages from Python'),
     retries: z.int(),
     ahead: z.int().nullable().describe('For a queued task, the messages before it'),
     is_in_worker: z.boolean().describe('A worker keeps it in memory, as Python workers do until the ETA'),
@@ -650,14 +650,14 @@ export const Limit = z.object({
       running: z.int(),
       reserved: z.int(),
       waiting: z.int(),
-      postponed_until: postponedUntil,
+      postponed_until: z.string().optional().describe(POSTPONED_UNTIL),
     }),
   ),
 });
 
 export const Worker = z.object({
   name: z.string(),
-  lost_since: nullableString.describe('Null if it replies. Otherwise it has died, and this is its last sign of life'),
+  lost_since: time.nullable().describe('Null if it replies. Otherwise it has died, and this is its last sign of life'),
   language: z.enum(['node', 'python']).nullable(),
   pool: nullableString,
   concurrency: z.number().nullable(),
@@ -680,7 +680,7 @@ export const Worker = z.object({
         pool: nullableString,
         concurrency: z.number().nullable(),
         uptime: z.number().nullable(),
-        started: nullableString,
+        started: time.nullable(),
         accepted: z.number(),
       }),
     )
@@ -727,10 +727,10 @@ const Warning = z.object({
   subject: nullableString.describe(
     "The name of the queue, task, worker, schedule, Redis or check that the kind refers to, or the id of a chord's lost part. Null if the warning covers several",
   ),
-  since: z.string().describe('When it began at the latest'),
-  since_is_first_seen: z
-    .boolean()
-    .describe('True if the start is unknown, and `since` is when this manager first saw it'),
+  since: from('sinceMs', time).describe('When it began at the latest'),
+  since_is_first_seen: from('isFirstSeen', z.boolean()).describe(
+    'True if the start is unknown, and `since` is when this manager first saw it',
+  ),
   affected: z.int().nullable().describe('The number of tasks affected; null if that is unknown'),
   summary: z.string().describe('The problem, without advice for the command line'),
   next: nullableString.describe('The next step, as a sentence without commands. Null if `summary` includes it'),
@@ -744,8 +744,10 @@ export const WarningList = z.object({
     .array(
       z.object({
         name: z.enum(['broker', 'results']),
-        used_bytes: z.number().nullable().describe('Null if the server does not report it'),
-        max_bytes: z.number().nullable().describe('Null if the server has no limit, or does not report it'),
+        used_bytes: from('used', z.number().nullable()).describe('Null if the server does not report it'),
+        max_bytes: from('limit', z.number().nullable()).describe(
+          'Null if the server has no limit, or does not report it',
+        ),
       }),
     )
     .describe('The memory of the broker, and of the result backend if that is another Redis server'),
@@ -770,10 +772,10 @@ export const SettingReference = z.object({
 
 export const Letter = z.object({
   id: z.string(),
-  time: z.string(),
+  time,
   queue: z.string(),
   reason: z.string(),
-  task: nullableString,
+  task: from('taskName', nullableString),
   task_id: nullableString,
   scope,
   size: z.int(),
@@ -787,11 +789,11 @@ const Schedule = z.object({
   task: nullableString,
   schedule: z.string(),
   source: z.enum(['redbeat', 'settings', 'python']).describe('python: for display only'),
-  enabled: z.boolean(),
+  enabled: from('isEnabled', z.boolean()),
   can_run: z.boolean().describe("False if the manager does not know the entry's arguments"),
   can_disable: z.boolean().describe('Only entries of redbeat can be disabled'),
-  last_run: nullableString.describe('Null if it has not run, or if that is unknown'),
-  next_run: nullableString.describe('In the past if the entry is overdue'),
+  last_run: from('lastRunAt', time.nullable()).describe('Null if it has not run, or if that is unknown'),
+  next_run: from('nextRunAt', time.nullable()).describe('In the past if the entry is overdue'),
   overdue_seconds: z.int().nullable().describe('Null if it is not overdue, or if its last run is unknown'),
   latest_outcome: PastTask.pick({ id: true, state: true, time: true, exception: true })
     .nullable()

@@ -6,7 +6,7 @@ import { FileScheduler } from '../../../src/beat/file-scheduler.ts';
 import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
 import { Beat } from '../../../src/beat/service.ts';
 import { Celeriac, RedBeat } from '../../../src/index.ts';
-import type { Warning } from '../../../src/manager/api/context.ts';
+import type { Condition as Warning } from '../../../src/console/documents.ts';
 import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';

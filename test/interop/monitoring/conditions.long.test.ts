@@ -12,7 +12,7 @@ import { RedBeatScheduler } from '../../../src/beat/redbeat/scheduler.ts';
 import { Beat } from '../../../src/beat/service.ts';
 import { examine, examineSetup } from '../../../src/cli/doctor/examine.ts';
 import { Celeriac, RedBeat } from '../../../src/index.ts';
-import type { Warning } from '../../../src/manager/api/context.ts';
+import type { Condition as Warning } from '../../../src/console/documents.ts';
 import { THRESHOLDS } from '../../../src/operations/health/thresholds.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';

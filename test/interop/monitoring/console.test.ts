@@ -10,7 +10,7 @@ import type { Server } from 'node:http';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import type { PastTask } from '../../../src/operations/history/history.ts';
-import { taskDocument } from '../../../src/operations/history/task-document.ts';
+import { taskDocument } from '../../../src/manager/api/task-document.ts';
 import { mountManager, type MountedManager } from '../../../src/express/index.ts';
 import { Celeriac, chord, crontab, JobManager, RedBeat } from '../../../src/index.ts';
 import { settingReference } from '../../../src/manager/api/setting-reference.ts';

@@ -1,6 +1,6 @@
 /** The history after an operator has revoked, rerun or sent a task for a Python worker. */
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import type { Warning } from '../../../src/manager/api/context.ts';
+import type { Condition as Warning } from '../../../src/console/documents.ts';
 import { useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';

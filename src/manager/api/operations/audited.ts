@@ -59,7 +59,7 @@ export async function audited(
 function describeChange(isJobRoute: boolean, id: string, { input, reply }: Handled, hidesArguments: boolean) {
   const body = reply instanceof Reply && isObjectNotArray(reply.body) ? reply.body : {};
   // A request that creates a job has no id in its path, so take the id from the response.
-  if (isJobRoute) return { jobId: id || String(body['job_id']), detail: describeValue(input, hidesArguments) };
+  if (isJobRoute) return { jobId: id || String(body['jobId']), detail: describeValue(input, hidesArguments) };
   // Keep task arguments out of the audit log.
   const { args: _args, kwargs: _kwargs, ...auditedInput } = input;
   const detail = `${id} ${JSON.stringify(auditedInput)} ${String(body['message'])}`;

@@ -11,11 +11,12 @@ import { errorMessage } from '../../../util/values/error-message.ts';
 import type { CreateJobOptions } from '../../manager.ts';
 import { locationOf, principalOf, type ApiContext } from '../context.ts';
 import type { JobDocument } from '../documents.ts';
+import type { Source } from '../to-document.ts';
 import { claimKey, findClaim, releaseKey, REPLAYED } from '../idempotency.ts';
 import type { Principal } from '../principal.ts';
 import { problemOf } from '../problem.ts';
 import { rejectReservedFields } from '../reserved.ts';
-import { toJson, type CreateJob } from '../schemas.ts';
+import type { CreateJob } from '../schemas.ts';
 import type { Call } from './operation.ts';
 import { Reply } from './reply.ts';
 import { scopedKey } from '../../../protocol/scope.ts';
@@ -25,7 +26,7 @@ import { isBuiltinTask, SEND_TO_JOB } from '../../../protocol/builtin-tasks.ts';
 type RawBody = z.output<typeof CreateJob>;
 /** The request body with its null fields removed. */
 type Body = { readonly [Name in keyof RawBody]: Exclude<RawBody[Name], null> };
-type JobReply = Reply<z.output<typeof JobDocument>>;
+type JobReply = Reply<Source<typeof JobDocument>>;
 
 export async function create(context: Call<RawBody>): Promise<JobReply> {
   const { manager, system, request, input: rawBody, maySend } = context;
@@ -93,7 +94,7 @@ async function warningsFor({ system }: ApiContext, { task_name: name }: Body): P
 }
 
 async function created({ manager }: ApiContext, jobId: string, warnings: string[], headers = {}): Promise<JobReply> {
-  const body = { ...toJson(await manager.getJob(jobId)), warnings };
+  const body = { ...(await manager.getJob(jobId)), warnings };
   return new Reply(body, { headers, location: locationOf(jobId) });
 }
 

@@ -6,6 +6,7 @@ import { argumentMaskOf, type ArgumentMask } from '../../../operations/base/secr
 import type { Config } from '../../../config/config.ts';
 import { maskedText } from '../../../util/values/masked-text.ts';
 import * as documents from '../documents.ts';
+import type { Source } from '../to-document.ts';
 import { operation, pluralize } from './operation.ts';
 import { scopeField } from '../../../protocol/scope.ts';
 
@@ -28,14 +29,14 @@ export const DEAD_LETTER_OPERATIONS = [
     }),
     output: documents.DeadLetterList,
     async handle({ app, input }) {
-      const letters: z.output<typeof documents.Letter>[] = [];
+      const letters: Source<typeof documents.Letter>[] = [];
       const mask = argumentMaskOf(app.config, app.registry);
       // Iterate instead of loading the whole page, and keep only a short preview of each message. A message may be a
       // dead letter precisely because it is huge, so a page of full messages could exhaust the memory.
       for await (const letter of app.deadLetters.each({ ...input, limit: input.limit + 1 }))
-        letters.push(documentOf(letter, app.config, mask));
+        letters.push(maskedLetter(letter, app.config, mask));
       const page = letters.slice(0, input.limit);
-      return { dead_letters: page, next_cursor: letters.length > input.limit ? (page.at(-1)?.id ?? null) : null };
+      return { deadLetters: page, nextCursor: letters.length > input.limit ? (page.at(-1)?.id ?? null) : null };
     },
   }),
   operation({
@@ -72,20 +73,14 @@ export const DEAD_LETTER_OPERATIONS = [
   }),
 ];
 
-function documentOf(
-  { id, time, queue, reason, taskName, taskId, message }: DeadLetter,
+function maskedLetter(
+  { message, ...letter }: DeadLetter,
   config: Config,
   mask: ArgumentMask,
-): z.output<typeof documents.Letter> {
+): Source<typeof documents.Letter> {
   return {
-    ...{
-      id,
-      time: time.toISOString(),
-      queue,
-      reason: maskedText(reason, MAX_PREVIEW_LENGTH, config.celeriacSecretNames),
-      task: taskName,
-      task_id: taskId,
-    },
+    ...letter,
+    reason: maskedText(letter.reason, MAX_PREVIEW_LENGTH, config.celeriacSecretNames),
     ...(config.celeriacScopeHeaders.length > 0 &&
       scopeField(config, readMessage(message.toString())?.envelope.headers)),
     size: message.length,

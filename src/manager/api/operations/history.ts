@@ -1,7 +1,6 @@
 /** The `/history` routes, which query the recorded tasks of all workers and let admins rerun or revoke them. */
 import { z } from 'zod';
 import type { Celeriac } from '../../../app/app.ts';
-import { taskDocument } from '../../../operations/history/task-document.ts';
 import { ForbiddenError, InputError } from '../../../errors.ts';
 import { parseStates } from '../../../features/history/query.ts';
 import { HISTORY_STATES, OPEN_STATES } from '../../../features/history/record.ts';
@@ -10,6 +9,7 @@ import { withoutCommands } from '../../../util/values/command-advice.ts';
 import { coverageOfTasks } from '../coverage.ts';
 import * as documents from '../documents.ts';
 import { rejectReservedFields } from '../reserved.ts';
+import { taskSource } from '../task-document.ts';
 import { Filter, filterOf, text } from './history-filter.ts';
 import { NoInput, operation, pluralize } from './operation.ts';
 import { GivenScope } from '../schemas.ts';
@@ -45,11 +45,8 @@ export const HISTORY_OPERATIONS = [
       const filter = { ...filterOf(given), ids: typeof id === 'string' ? [id] : id };
       const page = await app.history.list({ ...filter, limit, cursor });
       return {
-        tasks: page.tasks.map((task) => ({ ...taskDocument(task), traceback: null })),
-        total: page.total,
-        total_by_state: page.totalByState,
-        total_steps: page.totalSteps,
-        next_cursor: page.nextCursor,
+        ...page,
+        tasks: page.tasks.map((task) => ({ ...taskSource(task), traceback: null })),
         coverage: await coverageOfTasks(app, filter, { queue: page.withoutQueue }),
       };
     },
@@ -63,12 +60,7 @@ export const HISTORY_OPERATIONS = [
     output: documents.PastTaskDocument,
     async handle({ app, id }) {
       const task = await app.history.find(id);
-      if (task === null) return null;
-      const relatives = (await app.history.relatives(task)).map(taskDocument);
-      return {
-        task: taskDocument(task),
-        relatives: relatives.map(({ id, name, state, parent_id }) => ({ id, name, state, parent_id })),
-      };
+      return task && { task: taskSource(task), relatives: await app.history.relatives(task) };
     },
   }),
   operation({
@@ -116,11 +108,11 @@ export const HISTORY_OPERATIONS = [
       });
       return {
         message: `${pluralize(sent.length, 'task')} ${dryRun ? 'would be ' : ''}sent again${refused.length === 0 ? '' : `, ${refused.length} refused`}.`,
-        sent: sent.map(({ taskId: id, notes }) => ({ id, notes })),
-        refused: refused.map(({ taskId: id, reason }) => ({
-          id,
+        sent,
+        refused: refused.map(({ taskId, reason }) => ({
+          taskId,
           reason: withoutCommands(reason),
-          ...(needScope?.includes(id) === true && { needs_scope: app.config.celeriacScopeHeaders }),
+          ...(needScope?.includes(taskId) === true && { needsScope: app.config.celeriacScopeHeaders }),
         })),
       };
     },

@@ -4,10 +4,9 @@ import type { Celeriac } from '../../../app/app.ts';
 import { isRecentlyLost, type DepartedWorker } from '../../../operations/history/departed-workers.ts';
 import { receivedTasks } from '../../../operations/history/received-tasks.ts';
 import { workflow } from '../../../operations/workflow/workflow.ts';
-import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
 import { coverageOfTasks } from '../coverage.ts';
 import * as documents from '../documents.ts';
-import { isoTime, NoInput, operation } from './operation.ts';
+import { NoInput, operation } from './operation.ts';
 
 export const INCIDENT_OPERATIONS = [
   operation({
@@ -21,8 +20,7 @@ export const INCIDENT_OPERATIONS = [
       id: "The id of any task of the workflow, or of the group that is a chord's header",
       responses: { 200: 'The workflow, even if nothing but the id is known', 404: null },
     },
-    handle: async ({ system, id }) =>
-      snakeCaseKeys(await workflow(system.searchPorts(id), id)) as z.output<typeof documents.WorkflowDocument>,
+    handle: ({ system, id }) => workflow(system.searchPorts(id), id),
   }),
   operation({
     id: 'listDepartedWorkers',
@@ -31,21 +29,7 @@ export const INCIDENT_OPERATIONS = [
     summary: 'List the workers that have died or shut down, with the tasks that they had not finished',
     input: NoInput,
     output: documents.DepartedWorkerList,
-    async handle({ app }) {
-      const workers = await app.history.departedWorkers();
-      return {
-        workers: workers.map(({ sinceMs, isBack, wasRestarted, tasks, ...worker }) => ({
-          ...worker,
-          since: isoTime(sinceMs),
-          is_back: isBack,
-          was_restarted: wasRestarted,
-          tasks: tasks.map(({ atMs: _, reason: _reason, wasRunning, ...task }) => ({
-            ...task,
-            was_running: wasRunning,
-          })),
-        })),
-      };
-    },
+    handle: async ({ app }) => ({ workers: await app.history.departedWorkers() }),
   }),
   operation({
     id: 'listReceivedTasks',
@@ -64,10 +48,7 @@ export const INCIDENT_OPERATIONS = [
       if (process === undefined) return null;
       const all = receivedTasks(process, past);
       return {
-        tasks: all.slice(offset, offset + limit).map(({ task, stage, atMs }) => {
-          const { name = null, state, worker, note = null, exception = null } = task;
-          return { id: task.id, name, state, worker, note, exception, stage, time: isoTime(atMs) };
-        }),
+        tasks: all.slice(offset, offset + limit).map(({ task, stage, atMs }) => ({ ...task, stage, atMs })),
         total: all.length,
         coverage: await coverageOfTasks(app, { since: new Date(process.fromMs) }, {}),
       };

@@ -7,6 +7,7 @@ import { isSecretLabel, type SecretNames } from '../../../util/values/secret-nam
 import { errorOf } from '../../job.ts';
 import { principalOf } from '../context.ts';
 import { JobLinksDocument, StepErrorDocument, StepResultDocument } from '../documents.ts';
+import type { Source } from '../to-document.ts';
 import { seesAll } from '../principal.ts';
 import { jsonReplacer } from '../schemas.ts';
 import { operation, type Call, type JobCall } from './operation.ts';
@@ -52,7 +53,7 @@ export const JOB_STEP_OPERATIONS = [
   }),
 ];
 
-async function links({ manager, request, id, job }: JobCall): Promise<z.output<typeof JobLinksDocument>> {
+async function links({ manager, request, id, job }: JobCall): Promise<Source<typeof JobLinksDocument>> {
   const { store } = await manager.parts();
   const principal = principalOf(request);
   const parentId = (await store.messageIfValid(id))?.parentId ?? null;
@@ -61,33 +62,33 @@ async function links({ manager, request, id, job }: JobCall): Promise<z.output<t
   const others = new Set(await store.index.unlisted(ids, seesAll(principal) ? undefined : principal.user));
   const isShown = parentId !== null && (seesAll(principal) || !others.has(parentId));
   return {
-    job_id: id,
-    parent: isShown ? { id: parentId, is_job: !others.has(parentId) } : null,
-    child_job_ids: children.filter((child) => !others.has(child)),
+    jobId: id,
+    parent: isShown ? { id: parentId, isJob: !others.has(parentId) } : null,
+    childJobIds: children.filter((child) => !others.has(child)),
   };
 }
 
-async function stepError({ manager, id, job, input }: JobCall<StepQuery>): Promise<z.output<typeof StepErrorDocument>> {
+async function stepError({ manager, id, job, input }: JobCall<StepQuery>): Promise<Source<typeof StepErrorDocument>> {
   const { store, backend } = await manager.parts();
   const { name } = input;
   const childId = job.steps?.find((step) => step.name === name && step.state === 'failed')?.taskId;
-  if (childId === undefined) return { job_id: id, name, error: null };
+  if (childId === undefined) return { jobId: id, name, error: null };
   // The journal's copy outlasts the child's result, but not a retry or the job's completion.
   const outcome = (await readChildFailure(store, id, name, childId)) ?? (await backend.fetchMany([childId]))[0];
   const hasFailed = outcome !== undefined && !(outcome instanceof Error) && [FAILURE, REVOKED].includes(outcome.status);
-  return { job_id: id, name, error: hasFailed ? errorOf('failed', outcome) : null };
+  return { jobId: id, name, error: hasFailed ? errorOf('failed', outcome) : null };
 }
 
 /** Unlike other responses, this one is masked for admins too. */
-async function stepResult({ app, manager, id, input }: Call<StepQuery>): Promise<z.output<typeof StepResultDocument>> {
+async function stepResult({ app, manager, id, input }: Call<StepQuery>): Promise<Source<typeof StepResultDocument>> {
   const { celeriacHideArguments: isHidden, celeriacSecretNames: secretNames } = app.config;
   const { name } = input;
   const stored = isHidden ? undefined : await readStepResult((await manager.parts()).store, id, name);
   if (stored?.value === undefined)
-    return { job_id: (await manager.getJob(id)).jobId, name, result: null, received: false };
+    return { jobId: (await manager.getJob(id)).jobId, name, result: null, received: false };
   // The result of a step such as "get token" is the secret itself.
   const result = shownText(isSecretLabel(name, secretNames) ? STARS : stored.value, secretNames);
-  return { job_id: id, name, result, received: stored.isReceived };
+  return { jobId: id, name, result, received: stored.isReceived };
 }
 
 /** Returns JSON with a space after each comma and colon, at which a page can break the line. */

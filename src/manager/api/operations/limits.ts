@@ -12,6 +12,7 @@ import { parseLimitConfig } from '../../../features/admission/limits/options.ts'
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import * as documents from '../documents.ts';
+import type { Source } from '../to-document.ts';
 import { NoInput, operation } from './operation.ts';
 import { broadcast, fieldsOf, type Fields } from './replies.ts';
 
@@ -44,7 +45,7 @@ export const LIMIT_OPERATIONS = [
         .filter(([name]) => names.has(name))
         .sort(([a], [b]) => (a < b ? -1 : 1))
         .map(([name, stats]) => limitOf(name, stats, mask));
-      return { limits, is_truncated: limits.flatMap((limit) => limit.keys).length >= MAX_KEYS };
+      return { limits, isTruncated: limits.flatMap((limit) => limit.keys).length >= MAX_KEYS };
     },
   }),
   operation({
@@ -111,14 +112,14 @@ function limitOf(
   name: string,
   { concurrency, rate: perTime, running, reserved = {}, waiting, postponed_until: ends = {} }: LimitStats,
   mask: KeyMask,
-): z.output<typeof documents.Limit> {
+): Source<typeof documents.Limit> {
   const countIn = (counts: LimitStats['running'], key: string): number => Number(counts[key]) || 0;
   const keys = Object.keys({ ...running, ...reserved, ...waiting, ...ends }).map((key) => ({
     key: mask(name, key),
     running: countIn(running, key),
     reserved: countIn(reserved, key),
     waiting: countIn(waiting, key),
-    ...(Object.hasOwn(ends, key) && { postponed_until: String(ends[key]) }),
+    ...(Object.hasOwn(ends, key) && { postponedUntil: String(ends[key]) }),
   }));
   return { name, concurrency, rate: perTime, keys: keys.sort((a, b) => b.waiting - a.waiting) };
 }

@@ -7,6 +7,7 @@ import { z } from 'zod';
 import type { Celeriac } from '../../../app/app.ts';
 import type { Job } from '../../job.ts';
 import type { ApiContext } from '../context.ts';
+import type { Source } from '../to-document.ts';
 import type { Reply, Stream } from './reply.ts';
 
 /**
@@ -60,6 +61,7 @@ export interface Operation<
   readonly input?: Input;
   /** Replaces the standard validation of `input`. */
   readonly parse?: (request: Request) => z.output<Input>;
+  /** Schema of the response. It selects and renames the fields of the body that `handle` returns. */
   readonly output: Output;
   /** Status of a successful response. @defaultValue 200 */
   readonly status?: number;
@@ -67,7 +69,7 @@ export interface Operation<
   /** Returns the response or just its body, or null to respond with 404 because the id was not found. */
   handle(
     call: Callers extends 'owner' ? JobCall<z.output<Input>> : Call<z.output<Input>>,
-  ): Promise<Result<Immutable<z.output<Output>>>>;
+  ): Promise<Result<Source<Output>>>;
 }
 
 /** Additions to the OpenAPI document. They do not affect how a request is handled. */
@@ -85,7 +87,6 @@ interface OperationDocs {
 }
 
 type Result<Body> = Body | Reply<Body> | Stream | null;
-type Immutable<T> = T extends object ? { readonly [Key in keyof T]: Immutable<T[Key]> } : T;
 
 export function operation<Input extends z.ZodObject, Output extends z.ZodType, Callers extends Access = 'admins'>(
   declared: Operation<Input, Output, Callers>,
@@ -99,5 +100,4 @@ export function accessOf({ access, method }: Operation): Access {
 
 export const NoInput = z.strictObject({});
 
-export const isoTime = (atMs: number): string => new Date(atMs).toISOString();
 export { pluralize } from '../../../util/values/pluralize.ts';

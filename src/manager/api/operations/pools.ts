@@ -5,11 +5,12 @@ import { InputError } from '../../../errors.ts';
 import { pause } from '../../../util/async/sleep.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import * as documents from '../documents.ts';
+import type { Source } from '../to-document.ts';
 import { httpError } from '../problem.ts';
 import { operation } from './operation.ts';
 import { broadcast, CONFIRM_TIMEOUT, fieldsOf, numberOrNull, type Fields } from './replies.ts';
 
-type Pool = Pick<z.output<typeof documents.Worker>, 'pool' | 'concurrency' | 'pool_size' | 'autoscale' | 'can_resize'>;
+type Pool = Pick<Source<typeof documents.Worker>, 'pool' | 'concurrency' | 'poolSize' | 'autoscale' | 'canResize'>;
 
 const size = z.int().max(10_000);
 const Resize = z.strictObject({
@@ -58,9 +59,9 @@ export function poolOf(stats: unknown): Pool {
   return {
     pool: name,
     concurrency: isPythonPrefork ? poolSize : numberOrNull(limit),
-    pool_size: poolSize,
+    poolSize,
     autoscale,
-    can_resize: autoscale !== null || (poolSize !== null && name?.includes('solo') !== true),
+    canResize: autoscale !== null || (poolSize !== null && name?.includes('solo') !== true),
   };
 }
 
@@ -86,16 +87,16 @@ async function changeRange(
 
 async function changeSize(app: Celeriac, node: string, pool: Pool, input: z.output<typeof Resize>): Promise<string> {
   const { size: wanted, min, max } = input;
-  if (!pool.can_resize || pool.pool_size === null)
+  if (!pool.canResize || pool.poolSize === null)
     throw new InputError(
       `the pool of ${node} cannot be resized while it runs: restart it with another worker_concurrency`,
     );
   if (wanted === undefined || (min ?? max) !== undefined)
     throw new InputError(`${node} does not autoscale: give a size, and no min or max`);
-  const change = wanted - pool.pool_size;
+  const change = wanted - pool.poolSize;
   if (change !== 0) await command(app, node, change > 0 ? 'pool_grow' : 'pool_shrink', { n: Math.abs(change) });
   for (const deadline = performance.now() + SETTLE_MS; performance.now() < deadline;) {
-    if ((await readPool(app, node))?.pool_size === wanted) return `The pool of ${node} now has size ${wanted}.`;
+    if ((await readPool(app, node))?.poolSize === wanted) return `The pool of ${node} now has size ${wanted}.`;
     await pause(POLL_MS);
   }
   return `${node} has accepted the size ${wanted}, but its pool has not reached it yet.`;

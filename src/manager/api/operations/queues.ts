@@ -1,8 +1,8 @@
 /** The `/cluster` routes that manage queues. */
-import type { z } from 'zod';
 import type { PauseReport } from '../../../operations/queues/pausing.ts';
 import { listQueues } from '../../../operations/queues/queue-list.ts';
 import * as documents from '../documents.ts';
+import type { Source } from '../to-document.ts';
 import { NoInput, operation, pluralize } from './operation.ts';
 import { CONFIRM_TIMEOUT, INSPECT_TIMEOUT } from './replies.ts';
 
@@ -22,13 +22,11 @@ export const QUEUE_OPERATIONS = [
         app.control.countWaitingInWorkers(),
       ]);
       return {
-        queues: queues.map(({ deadLetters, oldest, pausedSince, ...queue }) => ({
+        queues: queues.map((queue) => ({
           ...queue,
-          in_workers: inWorkers.get(queue.name) ?? { scheduled: 0, reserved: 0 },
-          dead_letters: deadLetters,
-          oldest_seconds: oldest?.seconds ?? null,
-          oldest_is_exact: oldest?.isExact ?? true,
-          paused_since: pausedSince?.toISOString() ?? null,
+          inWorkers: inWorkers.get(queue.name) ?? { scheduled: 0, reserved: 0 },
+          oldestSeconds: queue.oldest?.seconds ?? null,
+          oldestIsExact: queue.oldest?.isExact ?? true,
         })),
       };
     },
@@ -72,7 +70,7 @@ export const QUEUE_OPERATIONS = [
 function outcomeOf(
   verb: string,
   { queue, told, unconfirmed, silent }: PauseReport,
-): z.output<typeof documents.ActionResult> {
+): Source<typeof documents.ActionResult> {
   const missing = [...unconfirmed, ...silent];
   const sentences = [`Queue ${queue} is ${verb}.`];
   if (verb === 'paused' && told.length > 0)

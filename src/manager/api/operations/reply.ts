@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import type { Request, Response } from 'express';
 import type { z } from 'zod';
 import { outgoingText } from '../exit.ts';
+import { toDocument } from '../to-document.ts';
 
 export interface ReplyOptions {
   /** HTTP status to send instead of the route's usual success status. */
@@ -29,7 +30,7 @@ export class Reply<Body = unknown> {
   }
 
   send(response: Response, schema: z.ZodType, defaultStatus = 200): void {
-    const text = outgoingText(response.req, this.body, schema);
+    const text = outgoingText(response.req, toDocument(schema, this.body), schema);
     const { status = defaultStatus, headers = {}, location, isConditional = false } = this.#options;
     response.status(status).set(headers);
     if (location !== undefined) response.set('Location', response.req.baseUrl + location);

@@ -8,7 +8,7 @@ import { describeSchedulePage } from '../../../beat/overview.ts';
 import { latestOutcomes, mayBeOutdated } from '../../../operations/health/latest-outcomes.ts';
 import { THRESHOLDS } from '../../../operations/health/thresholds.ts';
 import * as documents from '../documents.ts';
-import { isoTime, NoInput, operation } from './operation.ts';
+import { NoInput, operation } from './operation.ts';
 
 export const SCHEDULE_OPERATIONS = [
   operation({
@@ -26,24 +26,11 @@ export const SCHEDULE_OPERATIONS = [
       const { entries, beat, total } = await describeSchedulePage(app, THRESHOLDS.overdueMs, input);
       const past = await app.history.past();
       const outcomes = latestOutcomes(past.tasks(), past.coverage?.sinceMs ?? Infinity);
-      const outcomeOf = (task: string | null, sentMs: number | null) => {
-        const run = task === null ? undefined : outcomes.get(task);
-        if (run === undefined || mayBeOutdated(run, sentMs)) return null;
-        return { id: run.id, state: run.state, time: isoTime(run.atMs), exception: run.exception ?? null };
-      };
-      const schedules = entries.map(({ name, task, schedule, source, lastRunAt, nextRunAt, ...entry }) => ({
-        name,
-        task,
-        schedule,
-        source,
-        enabled: entry.isEnabled,
-        can_disable: source === 'redbeat',
-        can_run: entry.canRun,
-        last_run: lastRunAt === null ? null : isoTime(lastRunAt),
-        next_run: nextRunAt === null ? null : isoTime(nextRunAt),
-        overdue_seconds: entry.overdueSeconds,
-        latest_outcome: outcomeOf(task, lastRunAt),
-      }));
+      const schedules = entries.map((entry) => {
+        const run = entry.task === null ? undefined : outcomes.get(entry.task);
+        const latestOutcome = run === undefined || mayBeOutdated(run, entry.lastRunAt) ? null : run;
+        return { ...entry, canDisable: entry.source === 'redbeat', latestOutcome };
+      });
       return { schedules, total, beat };
     },
   }),
@@ -56,7 +43,7 @@ export const SCHEDULE_OPERATIONS = [
     output: documents.ActionResult.extend({ task_id: z.string() }),
     async handle({ app, id, maySend }) {
       const taskId = await runEntryNow(app, id, maySend);
-      return taskId === null ? null : { message: `Sent ${id} as task ${taskId}.`, task_id: taskId };
+      return taskId === null ? null : { message: `Sent ${id} as task ${taskId}.`, taskId };
     },
   }),
   ...(['enable', 'disable'] as const).map((verb) =>

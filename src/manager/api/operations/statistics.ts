@@ -3,11 +3,12 @@ import { z } from 'zod';
 import type { Celeriac } from '../../../app/app.ts';
 import type { TaskFilter } from '../../../features/history/query.ts';
 import { PERIODS, QUEUE_PERIODS } from '../../../features/history/statistics/periods.ts';
-import { SORT_KEYS, type Figures } from '../../../features/history/statistics/task-statistics.ts';
-import { coverageOfStatistics, coverageOfTasks, gapDocuments, RATES_MISSING } from '../coverage.ts';
+import { SORT_KEYS } from '../../../features/history/statistics/task-statistics.ts';
+import { coverageOfStatistics, coverageOfTasks, gapsSince, RATES_MISSING } from '../coverage.ts';
 import * as documents from '../documents.ts';
+import type { Source } from '../to-document.ts';
 import { Filter, filterOf, text } from './history-filter.ts';
-import { isoTime, operation } from './operation.ts';
+import { operation } from './operation.ts';
 
 const MAX_GROUPS = 100;
 const MAX_NAMES_OF_GROUP = 5;
@@ -26,13 +27,10 @@ export const STATISTICS_OPERATIONS = [
       const filter = filterOf(input);
       const groups = await app.history.failureGroups(filter);
       return {
-        groups: groups.slice(0, MAX_GROUPS).map(({ names, firstAtMs, lastAtMs, lastTaskId, ...group }) => ({
+        groups: groups.slice(0, MAX_GROUPS).map(({ names, ...group }) => ({
           ...group,
           names: names.slice(0, MAX_NAMES_OF_GROUP),
-          name_count: names.length,
-          first_seen: isoTime(firstAtMs),
-          last_seen: isoTime(lastAtMs),
-          last_task_id: lastTaskId,
+          nameCount: names.length,
         })),
         total: groups.length,
         coverage: await coverageOfFailures(app, filter),
@@ -47,22 +45,13 @@ export const STATISTICS_OPERATIONS = [
     input: z.strictObject({ minutes: limit(60, 1440) }),
     output: documents.CountsDocument,
     async handle({ app, input }) {
-      const [counts, { isRecording, sinceMs, gaps }] = await Promise.all([
-        app.history.counts(input.minutes),
-        app.history.coverage(),
-      ]);
-      const fromMs = counts[0]?.atMs ?? 0;
-      const wait = counts.reduce((sum, { withoutWait }) => sum + withoutWait, 0);
+      const [minutes, recording] = await Promise.all([app.history.counts(input.minutes), app.history.coverage()]);
+      const fromMs = minutes[0]?.atMs ?? 0;
+      const wait = minutes.reduce((sum, { withoutWait }) => sum + withoutWait, 0);
       return {
-        minutes: counts.map(({ atMs, waitSeconds, runSeconds, withoutWait: _, ...rest }) => ({
-          time: isoTime(atMs),
-          ...rest,
-          wait: waitSeconds,
-          runtime: runSeconds,
-        })),
-        is_recording: isRecording,
-        since: sinceMs === null ? null : isoTime(sinceMs),
-        gaps: gapDocuments(gaps, fromMs),
+        ...recording,
+        minutes,
+        gaps: gapsSince(recording.gaps, fromMs),
         coverage: await coverageOfStatistics(app, { fromMs, needsEvents: true }, { wait }),
       };
     },
@@ -74,10 +63,7 @@ export const STATISTICS_OPERATIONS = [
     summary: 'List the task names, queues and workers in the history',
     input: z.strictObject({ search: text.describe('Text to find in the values'), limit: limit(200, 1000) }),
     output: documents.Suggestions,
-    async handle({ app, input }) {
-      const { isTruncated, ...values } = await app.history.suggestions(input);
-      return { ...values, is_truncated: isTruncated };
-    },
+    handle: ({ app, input }) => app.history.suggestions(input),
   }),
   operation({
     id: 'getTaskStatistics',
@@ -96,20 +82,9 @@ export const STATISTICS_OPERATIONS = [
     output: documents.TaskStatistics,
     async handle({ app, input }) {
       const found = await app.history.taskStatistics(input);
-      const { fromMs, accuracy, total } = found;
       const unknowns = { [input.by]: found.unattributed, wait: found.withoutWait, 'rare-names': found.overflow };
-      return {
-        ...{ period: input.period, from: isoTime(fromMs), to: isoTime(found.toMs), step: found.stepMs / 1000 },
-        ...{ previous_from: isoTime(found.previousFromMs), accuracy, total, all: figuresOf(found.all) },
-        rows: found.rows.map(({ name, previous, series, steps, ...figures }) => ({
-          name,
-          ...figuresOf(figures),
-          previous: previous && figuresOf(previous),
-          series,
-          ...(steps && { steps: steps.map(figuresOf) }),
-        })),
-        coverage: await coverageOfStatistics(app, { fromMs: found.previousFromMs, needsEvents: true }, unknowns),
-      };
+      const coverage = await coverageOfStatistics(app, { fromMs: found.previousFromMs, needsEvents: true }, unknowns);
+      return { ...found, period: input.period, step: found.stepMs / 1000, coverage };
     },
   }),
   operation({
@@ -120,22 +95,16 @@ export const STATISTICS_OPERATIONS = [
     input: z.strictObject({ period: z.enum(QUEUE_PERIODS).default('1h'), queue: text, limit: limit(50, 500) }),
     output: documents.QueueStatistics,
     async handle({ app, input }) {
-      const { fromMs, toMs, stepMs, queues, total } = await app.history.queueStatistics(input);
-      const coverage = await coverageOfStatistics(app, { fromMs, needsEvents: false }, {});
-      if (queues.some(({ rates }) => rates.source === 'unknown')) coverage.missing.push(RATES_MISSING);
-      return {
-        ...{ period: input.period, from: isoTime(fromMs), to: isoTime(toMs), step: stepMs / 1000, total, coverage },
-        queues: queues.map(({ secondsUntilEmpty, ...queue }) => ({ ...queue, seconds_until_empty: secondsUntilEmpty })),
-      };
+      const found = await app.history.queueStatistics(input);
+      const coverage = await coverageOfStatistics(app, { fromMs: found.fromMs, needsEvents: false }, {});
+      const lacksRates = found.queues.some(({ rates }) => rates.source === 'unknown');
+      const missing = lacksRates ? [...coverage.missing, RATES_MISSING] : coverage.missing;
+      return { ...found, period: input.period, step: found.stepMs / 1000, coverage: { ...coverage, missing } };
     },
   }),
 ];
 
-function figuresOf({ failureRate, ...figures }: Figures): z.output<typeof documents.TaskStatistics>['all'] {
-  return { ...figures, failure_rate: failureRate };
-}
-
-async function coverageOfFailures(app: Celeriac, filter: TaskFilter): Promise<z.output<typeof documents.Coverage>> {
+async function coverageOfFailures(app: Celeriac, filter: TaskFilter): Promise<Source<typeof documents.Coverage>> {
   const page = filter.queue === undefined ? null : await app.history.list({ ...filter, state: 'FAILURE', limit: 1 });
   return coverageOfTasks(app, { ...filter, state: 'FAILURE' }, { queue: page?.withoutQueue ?? 0 });
 }

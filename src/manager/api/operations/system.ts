@@ -1,7 +1,5 @@
 /** Routes that describe the system and the caller: registered tasks, queues, workers, and where a task is. */
-import type { z } from 'zod';
 import { why } from '../../../operations/why/why.ts';
-import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
 import { principalOf } from '../context.ts';
 import * as documents from '../documents.ts';
 import { operation } from './operation.ts';
@@ -45,8 +43,7 @@ export const SYSTEM_OPERATIONS = [
       id: 'The id of a task or job',
       responses: { 200: 'The explanation, even if the task was not found', 404: null },
     },
-    handle: async ({ system, id }) =>
-      snakeCaseKeys(await why(system.searchPorts(id), id)) as z.output<typeof documents.WhereaboutsDocument>,
+    handle: ({ system, id }) => why(system.searchPorts(id), id),
   }),
   operation({
     id: 'getCaller',
@@ -57,9 +54,6 @@ export const SYSTEM_OPERATIONS = [
     needsRedis: false,
     output: documents.CallerDocument,
     docs: { responses: { 200: 'The caller' } },
-    async handle({ request }) {
-      const { user, role } = principalOf(request);
-      return { user, role };
-    },
+    handle: async ({ request }) => principalOf(request),
   }),
 ];

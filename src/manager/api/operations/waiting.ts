@@ -3,7 +3,6 @@ import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
 import { WAITING_STATES } from '../../../operations/base/task-places.ts';
 import { describeRevoke } from '../../../operations/waiting/waiting-actions.ts';
-import { snakeCaseKeys } from '../../../util/values/snake-case.ts';
 import * as documents from '../documents.ts';
 import { rejectReservedFields } from '../reserved.ts';
 import { NoInput, operation } from './operation.ts';
@@ -40,10 +39,8 @@ export const WAITING_OPERATIONS = [
       cursor: z.string().min(1).optional(),
     }),
     output: documents.WaitingTaskList,
-    async handle({ system, input: { limit_name: limitName, limit_key: limitKey, ...query } }) {
-      const page = await system.waiting({ ...query, limitName, limitKey });
-      return snakeCaseKeys(page) as z.output<typeof documents.WaitingTaskList>;
-    },
+    handle: ({ system, input: { limit_name: limitName, limit_key: limitKey, ...query } }) =>
+      system.waiting({ ...query, limitName, limitKey }),
   }),
   operation({
     id: 'sampleQueue',
@@ -53,10 +50,7 @@ export const WAITING_OPERATIONS = [
     input: NoInput,
     output: documents.QueueSample,
     docs: { responses: { 404: null } },
-    async handle({ app, id }) {
-      const { isSample, ...sample } = await app.control.sampleQueue(id);
-      return { ...sample, is_sample: isSample };
-    },
+    handle: ({ app, id }) => app.control.sampleQueue(id),
   }),
   operation({
     id: 'revokeWaitingTasks',
@@ -67,7 +61,7 @@ export const WAITING_OPERATIONS = [
     output: documents.ActionResult.extend({ not_found: z.array(z.string()) }),
     async handle({ app, input: { ids, queue } }) {
       const report = await app.history.revokeWaiting(ids, { queue });
-      return { message: describeRevoke(report), not_found: report.notFound };
+      return { message: describeRevoke(report), notFound: report.notFound };
     },
   }),
   operation({
@@ -112,10 +106,10 @@ export const WAITING_OPERATIONS = [
       const tasks = names.map((name) => {
         const definition = app.registry.find(name);
         const queue = app.sender.queueOf(name, definition ? app.sendOptionsOf(definition) : {}) ?? null;
-        return { name, queue, served_in: served.get(name) ?? [] };
+        return { name, queue, servedIn: served.get(name) ?? [] };
       });
       const headers = app.config.celeriacScopeHeaders;
-      return { tasks, ...(headers.length > 0 && { scope_headers: headers }) };
+      return { tasks, ...(headers.length > 0 && { scopeHeaders: headers }) };
     },
   }),
   operation({
@@ -154,7 +148,7 @@ export const WAITING_OPERATIONS = [
         app.canvas.results.whyPending?.(result) ?? Promise.resolve(null),
       ]);
       const warnings = checks.flatMap((check) => (check.status === 'fulfilled' ? (check.value ?? []) : []));
-      return { message: `Sent ${name} as task ${result.id}.`, task_id: result.id, warnings };
+      return { message: `Sent ${name} as task ${result.id}.`, taskId: result.id, warnings };
     },
   }),
 ];

@@ -5,7 +5,7 @@ import { runChecks } from '../../../operations/health/reading/checks.ts';
 import { withoutCommands } from '../../../util/values/command-advice.ts';
 import type { Finding } from '../context.ts';
 import * as documents from '../documents.ts';
-import { isoTime, NoInput, operation } from './operation.ts';
+import { NoInput, operation } from './operation.ts';
 
 /** The findings that concern tasks rather than the setup, with their next steps. */
 const NEXT_STEPS: Partial<Record<Condition['kind'], string>> = {
@@ -36,14 +36,7 @@ export const WARNING_OPERATIONS = [
       const derived = deriveConditions({ ...more, ...symptoms, failedChecks });
       const dropped = new Set(derived.flatMap(({ kind, subject }) => (kind === 'dropped-task' ? [subject] : [])));
       const conditions = [...derived, ...findings.map((finding) => conditionOf(finding, dropped))];
-      return {
-        warnings: health.onsets
-          .record(ranked(conditions), Date.now())
-          .map(({ sinceMs, isFirstSeen, parts: _, ...warning }) => {
-            return { ...warning, since: isoTime(sinceMs), since_is_first_seen: isFirstSeen };
-          }),
-        redis: (symptoms.servers ?? []).map(({ name, used, limit }) => ({ name, used_bytes: used, max_bytes: limit })),
-      };
+      return { warnings: health.onsets.record(ranked(conditions), Date.now()), redis: symptoms.servers ?? [] };
     },
   }),
 ];

@@ -5,13 +5,14 @@ import { backlogOwner } from '../../../broker/base/keys.ts';
 import type { WorkerProcess } from '../../../features/history/roster.ts';
 import { InputError } from '../../../errors.ts';
 import * as documents from '../documents.ts';
+import type { Source } from '../to-document.ts';
 import type { EventSenders } from '../event-senders.ts';
 import { lostWorkers } from './incidents.ts';
-import { isoTime, NoInput, operation, pluralize } from './operation.ts';
+import { NoInput, operation, pluralize } from './operation.ts';
 import { poolOf, RESIZE_POOL } from './pools.ts';
 import { broadcast, broadcastToProcesses, CONFIRM_TIMEOUT, fieldsOf, itemsOf, numberOrNull } from './replies.ts';
 
-type Process = z.output<typeof documents.Worker>['processes'][number];
+type Process = Source<typeof documents.Worker>['processes'][number];
 
 /** Maximum number of running tasks that are listed for each worker, unless the request names one. */
 const MAX_ACTIVE = 100;
@@ -51,12 +52,12 @@ export const WORKER_OPERATIONS = [
         const consumed = itemsOf(queues.get(name)).map((queue) => String(queue['name']));
         return {
           name,
-          lost_since: missing.has(name) ? isoTime(missing.get(name)?.sinceMs ?? 0) : null,
+          lostSince: missing.get(name)?.sinceMs ?? null,
           language: missing.get(name)?.language ?? commonTo(processes.map(({ language }) => language)),
           ...(replies.length > 1 ? sharedPoolOf(processes) : poolOf(replies[0])),
           uptime: processes[0]?.uptime ?? null,
           accepted: processes.reduce((sum, { accepted }) => sum + accepted, 0),
-          sends_events: sendsEvents(eventSenders, name, replies),
+          sendsEvents: sendsEvents(eventSenders, name, replies),
           queues: [...new Set(consumed)].filter((queue) => backlogOwner(queue) === null),
           running: running.length,
           active: running.slice(0, input.name === undefined ? MAX_ACTIVE : Infinity).map((task) => ({
@@ -69,7 +70,7 @@ export const WORKER_OPERATIONS = [
       });
       const online = new Set(roster.flatMap(({ name, status }) => (status === 'online' ? name : [])));
       const silent = [...online].filter((name) => name === (input.name ?? name) && !names.includes(name)).sort();
-      return { workers, silent_workers: silent, keeps_events_on: eventSenders.keepsOn };
+      return { workers, silentWorkers: silent, keepsEventsOn: eventSenders.keepsOn };
     },
   }),
   operation({
@@ -153,7 +154,7 @@ function processOf(name: string, stats: unknown, roster: readonly WorkerProcess[
   // The roster has the start on the worker's own clock, like the times of its events. The uptime has whole seconds.
   const known = roster.findLast((each) => each.name === name && each.pid === pid && each.status === 'online');
   const startedMs = known?.fromMs || (uptime === null ? null : Math.max(0, askedAtMs - (uptime + 1) * 1000));
-  const started = startedMs === null || startedMs > askedAtMs + MAX_SKEW_MS ? null : isoTime(startedMs);
+  const started = startedMs === null || startedMs > askedAtMs + MAX_SKEW_MS ? null : startedMs;
   return { pid, language: languageOf(stats), pool, concurrency, uptime, started, accepted: acceptedOf(stats) };
 }
 
