@@ -125,8 +125,7 @@ export function useSuggestions(): Record<'names' | 'queues' | 'workers', string[
   };
 }
 
-const SINCE = [
-  ['', 'any time'],
+const PERIODS = [
   ['5m', '5 minutes'],
   ['15m', '15 minutes'],
   ['1h', '1 hour'],
@@ -136,12 +135,16 @@ const SINCE = [
   ['30d', '30 days'],
 ] as const;
 
+/** Returns the options for this period and all longer ones. */
+export const periodsFrom = (shortest: (typeof PERIODS)[number][0]) =>
+  PERIODS.slice(PERIODS.findIndex(([period]) => period === shortest));
+
 /** The filters that all lists of the history have. */
 export function HistoryFilters({ params: { since, name, queue, worker } }: Pick<Route, 'params'>) {
   const suggestions = useSuggestions();
   return (
     <>
-      <SelectFilter name="since" label="Last" value={since} options={SINCE} />
+      <SelectFilter name="since" label="Last" value={since} options={[['', 'any time'], ...PERIODS]} />
       <TextFilter name="name" label="Name" value={name} hint="mails.*" suggestions={suggestions.names} />
       <TextFilter name="queue" label="Queue" value={queue} suggestions={suggestions.queues} />
       <TextFilter name="worker" label="Worker" value={worker} suggestions={suggestions.workers} />

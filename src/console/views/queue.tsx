@@ -6,7 +6,7 @@ import { ConditionsOf } from '../parts/conditions.tsx';
 import { Count, CountFigure, Figure } from '../parts/count.tsx';
 import { Chart, type Series } from '../parts/chart.tsx';
 import { CoverageNotes } from '../parts/coverage.tsx';
-import { SelectFilter } from '../parts/filters.tsx';
+import { periodsFrom, SelectFilter } from '../parts/filters.tsx';
 import {
   QueueActions,
   Rate,
@@ -21,15 +21,6 @@ import { Table } from '../parts/table.tsx';
 import { DEFAULT_PERIOD, link, type Route } from '../route.ts';
 import { FilteredWaitingTasks } from './waiting.tsx';
 
-const PERIODS = [
-  ['15m', '15 minutes'],
-  ['1h', '1 hour'],
-  ['6h', '6 hours'],
-  ['24h', '24 hours'],
-  ['7d', '7 days'],
-  ['30d', '30 days'],
-] as const;
-
 export function QueueView({ id: name, params }: Route) {
   const { period = DEFAULT_PERIOD } = params;
   const queues = useApi<Api<'QueueList'>>('cluster/queues', 5000);
@@ -38,7 +29,7 @@ export function QueueView({ id: name, params }: Route) {
   const trend = statistics.data?.queues[0];
   const actions = (
     <>
-      <SelectFilter name="period" label="Last" value={period} options={PERIODS} />
+      <SelectFilter name="period" label="Last" value={period} options={periodsFrom('15m')} />
       <SendTask queue={name} />
       {queue && <QueueActions queues={[queue]} on={name} />}
     </>

@@ -3,18 +3,11 @@ import type { Api } from '../documents.ts';
 import { count, percent, pluralize } from '../format.ts';
 import { Card, Loaded, Page } from '../parts/basics.tsx';
 import { CoverageNotes } from '../parts/coverage.tsx';
-import { SelectFilter, TextFilter, useSuggestions } from '../parts/filters.tsx';
+import { periodsFrom, SelectFilter, TextFilter, useSuggestions } from '../parts/filters.tsx';
 import { Table } from '../parts/table.tsx';
 import { figureColumns } from '../parts/task-figures.tsx';
 import { DEFAULT_PERIOD, setParams, type Route } from '../route.ts';
 
-const PERIODS = [
-  ['1h', '1 hour'],
-  ['6h', '6 hours'],
-  ['24h', '24 hours'],
-  ['7d', '7 days'],
-  ['30d', '30 days'],
-] as const;
 const GROUPINGS = [
   ['', 'task name'],
   ['queue', 'queue'],
@@ -39,7 +32,7 @@ export function Statistics({ params }: Route) {
       <div class="filters" role="search">
         <TextFilter name="search" label="Search" value={search} hint="part of a name" suggestions={suggestions} />
         <SelectFilter name="by" label="By" value={params['by']} options={GROUPINGS} />
-        <SelectFilter name="period" label="Last" value={period} options={PERIODS} />
+        <SelectFilter name="period" label="Last" value={period} options={periodsFrom('1h')} />
       </div>
       <Loaded from={figures}>
         {({ from, rows, total, accuracy, coverage }) => (

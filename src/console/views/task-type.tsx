@@ -8,7 +8,7 @@ import { ConditionsOf } from '../parts/conditions.tsx';
 import { CountFigure, counting, Figure } from '../parts/count.tsx';
 import { CoverageNotes, wasWatched } from '../parts/coverage.tsx';
 import { ErrorGroups } from '../parts/error-groups.tsx';
-import { SelectFilter } from '../parts/filters.tsx';
+import { periodsFrom, SelectFilter } from '../parts/filters.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { atLeast } from '../parts/task-figures.tsx';
 import { TaskTable } from '../parts/task-table.tsx';
@@ -17,20 +17,12 @@ import { lastingRise } from '../series.ts';
 
 type Statistics = Api<'TaskStatistics'>;
 
-const PERIODS = [
-  ['1h', '1 hour'],
-  ['6h', '6 hours'],
-  ['24h', '24 hours'],
-  ['7d', '7 days'],
-  ['30d', '30 days'],
-] as const;
-
 export function TaskTypeView({ id: name, params }: Route) {
   const { period = DEFAULT_PERIOD } = params;
   const response = useApi<Statistics>(`statistics/tasks${query({ name, period })}`, 10_000);
   const actions = (
     <>
-      <SelectFilter name="period" label="Last" value={period} options={PERIODS} />
+      <SelectFilter name="period" label="Last" value={period} options={periodsFrom('1h')} />
       <SendTask name={name} />
     </>
   );
