@@ -2,7 +2,8 @@
  * Builds the HTTP API as an Express application. It does not listen on a port, so the caller can either serve it or
  * mount it in another application.
  */
-import express, { Router, type NextFunction, type Request, type Response } from 'express';
+import cors from 'cors';
+import express, { Router, type NextFunction, type Request, type RequestHandler, type Response } from 'express';
 import helmet from 'helmet';
 import type { JobManager } from '../manager.ts';
 import { servingManagers } from '../outages.ts';
@@ -13,7 +14,6 @@ import { errorMessage } from '../../util/values/error-message.ts';
 import { Audit } from './audit.ts';
 import { Authenticator } from './auth.ts';
 import { setPrincipal, type ApiContext } from './context.ts';
-import { cors } from './cors.ts';
 import { EventSenders } from './event-senders.ts';
 import { describeAudience } from './exit.ts';
 import { createRateLimiters } from './limits.ts';
@@ -112,7 +112,7 @@ export async function createApi(
     response.set('Cache-Control', 'private, no-cache');
     next();
   });
-  if (config.celeriacManagerCorsOrigins.length > 0) app.use(cors(config.celeriacManagerCorsOrigins));
+  if (config.celeriacManagerCorsOrigins.length > 0) app.use(allowOrigins(config.celeriacManagerCorsOrigins));
   if (authenticator.isOpen) app.use(loopbackOnly);
   const { perCaller, perAddress } = createRateLimiters(config.celeriacManagerRateLimit);
   const document = openApiDocument();
@@ -241,4 +241,17 @@ function closeOnUnreadBody(request: Request, response: Response, next: NextFunct
 function loopbackOnly(request: Request, response: Response, next: NextFunction): void {
   if (isLocalRequest(request.headers)) next();
   else sendProblem(response, problem(403, 'open access only allows requests from this machine'));
+}
+
+/**
+ * Returns middleware for CORS. It answers a preflight itself, because browsers send that without credentials, and allows
+ * the headers that it lists, because tracing tools add their own. `*` is safe, because the API uses no cookies.
+ */
+function allowOrigins(origins: readonly string[]): RequestHandler {
+  return cors({
+    origin: origins.includes('*') || [...origins],
+    methods: 'GET, POST, DELETE',
+    exposedHeaders: 'ETag, Idempotent-Replayed, Location, RateLimit, RateLimit-Policy, Retry-After',
+    maxAge: 600,
+  });
 }

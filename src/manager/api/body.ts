@@ -3,12 +3,11 @@
  * Integers of any size are preserved, and NaN and Infinity are rejected. An oversized body is rejected as soon as it
  * exceeds the limit, without waiting for the rest of the upload.
  */
-import { finished } from 'node:stream';
 import { promisify } from 'node:util';
 import { brotliDecompress, gunzip, inflate } from 'node:zlib';
 import type { Request } from 'express';
+import getRawBody from 'raw-body';
 import { decodeText } from '../../config/read-text.ts';
-import { jsonHint } from '../../config/env-values.ts';
 import { DecodeError, InputError } from '../../errors.ts';
 import { loads } from '../../protocol/serializers/json.ts';
 import { httpError } from './problem.ts';
@@ -24,11 +23,17 @@ export async function readJsonBody(request: Request, limit: number): Promise<voi
   if (transfer === undefined && Number(length) === 0) return;
   if (request.is(['json', '+json']) === false)
     throw httpError(415, 'the body must be JSON, with the header Content-Type: application/json');
-  if (Number(length) > limit) throw tooLarge(limit);
   const encoding = request.headers['content-encoding']?.toLowerCase() ?? 'identity';
   if (encoding !== 'identity' && !Object.hasOwn(DECODERS, encoding))
     throw httpError(415, `the content encoding ${encoding} is not known; use gzip, deflate or br`);
-  const sent = await readAll(request, limit);
+  const sent = await getRawBody(request, { limit, length: transfer === undefined ? length : null }).catch(
+    (cause: unknown) => {
+      // Discard the rest, so that the client does not block while sending and can receive the error response.
+      request.resume();
+      const isTooLarge = (cause as getRawBody.RawBodyError).status === 413;
+      throw isTooLarge ? tooLarge(limit) : httpError(400, 'the connection closed before the body was complete');
+    },
+  );
   const bytes = encoding === 'identity' ? sent : await decode(sent, encoding as keyof typeof DECODERS, limit);
   if (bytes.length > 0) request.body = parse(bytes);
 }
@@ -57,28 +62,6 @@ async function decode(bytes: Buffer, encoding: keyof typeof DECODERS, limit: num
 
 const ignore = (): void => undefined;
 
-function readAll(request: Request, limit: number): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  return new Promise((resolve, reject) => {
-    request.on('data', (chunk: Buffer) => {
-      size += chunk.length;
-      // Beyond the limit, keep reading and discard the data, so that the client does not block while sending and can
-      // receive the error response.
-      if (size <= limit) chunks.push(chunk);
-      else if (size - chunk.length <= limit) reject(tooLarge(limit));
-    });
-    // This also reports a connection that closed while the caller was being checked.
-    finished(request, (error) => {
-      if (error) reject(httpError(400, 'the connection closed before the body was complete'));
-      else resolve(Buffer.concat(chunks));
-    });
-  });
-}
-
-/** Number of characters at the start of an invalid JSON body that are checked for common typos. */
-const MAX_HINT_SCAN_CHARS = 10_000;
-
 function parse(bytes: Buffer): unknown {
   const text = decodeText(bytes);
   const rejectBody = (message: string): never => {
@@ -90,7 +73,7 @@ function parse(bytes: Buffer): unknown {
     value = loads(text);
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
-    return rejectBody(`${error.message}${jsonHint(text.slice(0, MAX_HINT_SCAN_CHARS))}`);
+    return rejectBody(error.message);
   }
   const path = findNonFinite(value);
   if (path !== null) {

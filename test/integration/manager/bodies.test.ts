@@ -66,6 +66,13 @@ test('the API ignores a byte order mark, CRLF line endings and spaces around nam
   expect(await resultOf(job['job_id'] as string)).toBe(' 1 ');
 });
 
+test('a body may contain a replacement character, but no invalid byte', async () => {
+  const post = (text: string, encoding: BufferEncoding) =>
+    api.ask(alice, 'POST', '/jobs', Buffer.from(`{"task_name": "t.one",\n"args": ["${text}"]}`, encoding));
+  expect(await resultOf((await post('\uFFFD', 'utf8')).body['job_id'] as string)).toBe('\uFFFD');
+  expect((await post('grüße', 'latin1')).body['errors']).toEqual([{ path: '', message: 'line 2 is not UTF-8' }]);
+});
+
 describe.each([
   ['gzip', gzipSync],
   ['deflate', deflateSync],
@@ -120,12 +127,12 @@ test('concurrent brotli bodies that inflate past the limit do not each take a wi
 });
 
 test.each([
-  ["{'task_name': 't.one'}", 'JSON has double quotes'],
-  ['{"task_name": "t.one", "args": [True]}', 'JSON has true, false and null'],
-  ['{"task_name": "t.one",}', 'JSON has no comma after the last item'],
-])('the invalid JSON %s is rejected with a hint', async (text, advice) => {
+  ["{'task_name': 't.one'}", 'at character 1: expected a key in double quotes'],
+  ['{"task_name": "t.one", "args": [True]}', 'at character 32: expected a value'],
+  ['{"task_name": "t.one",}', 'at character 22: expected a key in double quotes'],
+])('the invalid JSON %s is rejected with its place', async (text, place) => {
   const { status, body } = await api.ask(alice, 'POST', '/jobs', text);
-  expect([status, body['errors']]).toEqual([400, [{ path: '', message: expect.stringContaining(`; ${advice}`) }]]);
+  expect([status, body['errors']]).toEqual([400, [{ path: '', message: expect.stringContaining(place) }]]);
 });
 
 test.each([

@@ -68,11 +68,10 @@ test('CORS allows only the configured origins, and responses have no HSTS header
   const open = await startJobApi(redis.freshDb(), { celeriacManagerCorsOrigins: [page.origin] });
   const allowed = await open.ask(preflight, 'OPTIONS', '/jobs');
   expect([allowed.status, allowed.headers.get('access-control-allow-origin')]).toEqual([204, page.origin]);
-  expect(allowed.headers.get('access-control-allow-headers')).toContain('X-API-Key');
   // Tracing libraries in the browser add this header.
   const traced = { ...preflight, 'access-control-request-headers': 'traceparent,x-api-key' };
   const { headers } = await open.ask(traced, 'OPTIONS', '/jobs');
-  expect(headers.get('access-control-allow-headers')).toContain('traceparent');
+  expect(headers.get('access-control-allow-headers')).toBe('traceparent,x-api-key');
   const other = await open.ask({ ...keyOf('alice'), origin: 'https://other.example' }, 'GET', '/jobs');
   expect([other.status, other.headers.get('access-control-allow-origin')]).toEqual([200, null]);
 });
