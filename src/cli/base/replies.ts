@@ -5,8 +5,9 @@
 import { styleText } from 'node:util';
 import type { NodeReply } from '../../client/control/mailbox.ts';
 import { printable, printableLines } from '../../log/celery-log-lines.ts';
+import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { printStyled } from './printing.ts';
-import { dumpPrettyJson, pythonRepr, pythonStr, readWireJson } from './wire-json.ts';
+import { dumpJson, pythonStr, readWireJson } from './wire-json.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 
 type Style = Parameters<typeof styleText>[0];
@@ -31,7 +32,7 @@ export function getPrintOptions(options: { readonly quiet?: boolean; readonly co
  * formatting (`120.0`).
  */
 export function toDisplayReply(reply: NodeReply, text: string | null): Readonly<Record<string, unknown>> {
-  return (text === null ? reply : readWireJson(text, reply)) as Readonly<Record<string, unknown>>;
+  return (text === null ? reply : readWireJson(text)) as Readonly<Record<string, unknown>>;
 }
 
 /** Prints the status line `->  node: OK`, followed by the body of the reply if `showsReply` is true. */
@@ -44,7 +45,7 @@ export function printReply(
   const [[node, reply] = ['', null]] = Object.entries(shown);
   const style = (text: string, how: Style): string => (printing.hasColor ? styleText(how, text) : text);
   // Differs from Celery, which prints the KeyError with which a worker replies to a command that it does not have.
-  const isUnknown = isPlainObject(reply) && reply['error'] === `KeyError(${pythonRepr(method)})`;
+  const isUnknown = isPlainObject(reply) && reply['error'] === `KeyError(${pyRepr(method)})`;
   const [status, text]: StatusAndText = isUnknown
     ? ['UNSUPPORTED', `This worker does not know the command "${method}".`]
     : pretty(reply, style);
@@ -67,9 +68,9 @@ function pretty(reply: unknown, style: (text: string, how: Style) => string): St
   if (isPlainObject(reply)) {
     if ('ok' in reply) return ['OK', indented(pretty(reply['ok'], style)[1])];
     if ('error' in reply) return ['ERROR', indented(pretty(reply['error'], style)[1])];
-    return ['OK', printableLines(dumpPrettyJson(reply))];
+    return ['OK', printableLines(dumpJson(reply, ''))];
   }
-  return ['OK', printableLines(pythonRepr(reply))];
+  return ['OK', printableLines(pyRepr(reply))];
 }
 
 function indented(text: string): string {
