@@ -11,6 +11,7 @@ const project = (name, extra = {}) => ({
   testEnvironment: '<rootDir>/test/support/environment.mjs',
   extensionsToTreatAsEsm: ['.ts'],
   transform,
+  moduleNameMapper: { '^@exodus/bytes/': '<rootDir>/test/support/encoding.cjs' },
   modulePathIgnorePatterns: ['<rootDir>/.cache/', '<rootDir>/dist/package.json'],
   ...extra,
 });

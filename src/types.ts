@@ -62,7 +62,7 @@ export type {
 } from './config/entries.ts';
 export type { Config, Settings } from './config/config.ts';
 export type { CredentialProvider, RedisCredentials } from './config/kinds.ts';
-export type { LoadOptions } from './config/load.ts';
+export type { LoadOptions } from './client/load-settings.ts';
 export type { MonitoredTask } from './events/monitored-task.ts';
 export type { MonitoredWorker } from './events/monitored-worker.ts';
 export type { EventHandler, EventReceiver, ReceivedEvent } from './events/receiver.ts';

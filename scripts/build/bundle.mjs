@@ -53,11 +53,14 @@ const PARTS = {
 /** Stays CommonJS, and a file of its own. */
 const PACKAGES = 'util/packages.cjs';
 
-/**
- * msgpackr's writer is copied, unchanged. As a dependency, msgpackr would bring a package with an install script, for which
- * pnpm refuses the whole install. That package only speeds up reading.
- */
-const WRITER = { module: 'msgpackr/pack.js', file: 'util/msgpackr.cjs' };
+/** The packages of that file that are copied, unchanged, as CommonJS. */
+const COPIES = [
+  // As a dependency, msgpackr would bring a package with an install script, for which pnpm refuses the whole install.
+  // That package only speeds up reading.
+  { name: 'msgpackr', module: 'msgpackr/pack.js', file: 'msgpackr.cjs' },
+  // It consists of ES modules, which jest cannot require, and loads several times faster as one file.
+  { name: '@exodus/bytes/encoding-lite.js', module: '@exodus/bytes/encoding-lite.js', file: 'encoding.cjs' },
+];
 
 /**
  * Importing a CommonJS package makes Node.js analyze its exports, which costs each thread 4 MiB. The main thread keeps
@@ -87,16 +90,21 @@ const ASSETS = readdirSync(inRoot('src', 'cli/adopt/python'))
 /** @returns {Promise<Output[]>} */
 export async function bundle() {
   const groups = Object.entries(PARTS).map(([name, test], i) => ({ name, test, priority: 10 - i }));
-  const packages = readFileSync(inRoot('src', PACKAGES), 'utf8');
+  const packages = COPIES.reduce(
+    (code, { name, file }) => code.replace(`require('${name}')`, `require('./${file}')`),
+    readFileSync(inRoot('src', PACKAGES), 'utf8'),
+  );
   const outputs = await Promise.all([
     esModules(ENTRIES, { groups }),
     ...THREADS.map((thread) => esModules([thread], false, [requireIoredis])),
-    generate({ input: inRoot('node_modules', WRITER.module) }, { format: 'cjs', entryFileNames: WRITER.file }),
+    ...COPIES.map(({ module, file }) =>
+      generate({ input: inRoot('node_modules', module) }, { format: 'cjs', entryFileNames: `util/${file}` }),
+    ),
   ]);
   return [
     ...outputs.flat(),
     ...ASSETS.map((fileName) => ({ fileName, code: readFileSync(inRoot('src', fileName)) })),
-    { fileName: PACKAGES, code: packages.replace("require('msgpackr')", "require('./msgpackr.cjs')") },
+    { fileName: PACKAGES, code: packages },
   ];
 }
 

@@ -6,10 +6,11 @@ import { isSecretName } from '../util/values/secret-names.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { snakeCase } from '../util/values/snake-case.ts';
-import { amount, readAs, readLenient, type Kind } from './kinds.ts';
+import { amount, isJsonLike, readAs, readLenient, type Kind } from './kinds.ts';
 import type { OptionKinds } from './row.ts';
 import { SETTINGS, type Row, type SettingName } from './table.ts';
-import { valueHint, jsonHint } from './env-values.ts';
+import { valueHint } from './env-values.ts';
+import { tryLenientJson } from './lenient-json.ts';
 
 export type Values = Map<SettingName, unknown>;
 
@@ -92,9 +93,10 @@ function invalidValueMessage(
   function advice(): string {
     if (isNone(value)) return '; leave it out for the default';
     if (typeof value !== 'string') return '';
-    // The hints below can quote parts of the value, which would leak a secret into the error message. For a secret
-    // setting, use only `jsonHint`, whose texts are fixed.
-    if (isSecretName(name)) return jsonHint(value);
+    const literal = isJsonLike(value) ? tryLenientJson(value) : null;
+    if (literal instanceof Error) return `; ${literal.message}`;
+    // The hints below can quote parts of the value, which would leak a secret into the error message.
+    if (isSecretName(name)) return '';
     if (/number/u.test(expected) && /^\s*-?\d+(?:,\d+)+(?:\.\d+)?\s*$/u.test(value)) {
       return '; write a point before fractions, and nothing between thousands';
     }

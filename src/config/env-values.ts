@@ -108,26 +108,5 @@ export function valueHint(value: unknown, unit?: string): string {
   if (quantity !== undefined) return `; write ${quantity}${unit === undefined ? '' : `, in ${unit}`}`;
   if (/\s#/u.test(value)) return '; put the comment on a line of its own';
   const [variable] = /\$(?:\{[^}]*\}|\([^)]*\))/u.exec(value) ?? [];
-  if (variable !== undefined) return `; ${variable} was not expanded, as it would be by a shell`;
-  return /^\s*[[{(]/u.test(value) || /[“”„‘’«»]/u.test(value) ? jsonHint(value) : '';
+  return variable === undefined ? '' : `; ${variable} was not expanded, as it would be by a shell`;
 }
-
-/**
- * Returns an error hint if the string contains a common JSON mistake, such as Python or JavaScript syntax or curly
- * quotes.
- */
-export function jsonHint(text: string): string {
-  const bare = text.replace(/"(?:[^"\\]|\\.)*"/gsu, '""');
-  const found = JSON_HINTS.find(([wrong]) => wrong.test(bare));
-  return found === undefined ? '' : `; ${found[1]}`;
-}
-
-const JSON_HINTS: readonly (readonly [wrong: RegExp, advice: string])[] = [
-  [/[“”„‘’«»]/u, 'use straight quotes'],
-  [/'/u, 'JSON has double quotes'],
-  [/\b(?:True|False|None)\b/u, 'JSON has true, false and null'],
-  [/,\s*[\]}]/u, 'JSON has no comma after the last item'],
-  [/[{,]\s*[a-z_][\w.*-]*\s*:/iu, 'JSON has names in double quotes'],
-  [/\/\/|\/\*|#/u, 'JSON has no comments'],
-  [/\(/u, 'JSON has lists in [ ]'],
-];

@@ -9,7 +9,7 @@ import { nearestName } from '../util/values/nearest.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { zod } from '../util/packages.cjs';
 import { unquote, parseNumber, parseQuantity } from './env-values.ts';
-import { parseLenientJson } from './lenient-json.ts';
+import { tryLenientJson } from './lenient-json.ts';
 
 export interface Kind<T> {
   /** The same validation as a zod schema, created on demand. */
@@ -203,7 +203,7 @@ export const integers = kindOf<readonly number[]>({
 /** One connection URL, several joined by `;`, or a list of them. */
 export const urls = kindOf<string | readonly string[]>({
   check: (value) => {
-    const found = typeof value === 'string' && isJsonLike(value) ? parsed(value) : value;
+    const found = typeof value === 'string' && isJsonLike(value) ? tryLenientJson(value) : value;
     return typeof found === 'string' || (isStringArray(found) && found.length > 0) ? found : undefined;
   },
   expected: 'a URL or a list of URLs',
@@ -211,16 +211,13 @@ export const urls = kindOf<string | readonly string[]>({
 });
 
 /** Returns true if the string starts like a JSON array or object, or like a Python tuple such as `('json',)`. */
-function isJsonLike(given: string): boolean {
+export function isJsonLike(given: string): boolean {
   return /^\s*[[{(]/u.test(given);
 }
 
 function parsed(given: string): unknown {
-  try {
-    return JSON.parse(given) as unknown;
-  } catch {
-    return parseLenientJson(given) ?? given;
-  }
+  const value = tryLenientJson(given);
+  return value instanceof Error ? given : value;
 }
 
 /** A plain object. It is not copied or converted, so its values may be functions or class instances. */

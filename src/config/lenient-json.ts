@@ -1,175 +1,141 @@
 /**
- * A lenient parser for lists and dicts, used as a fallback if a string is not valid JSON. It accepts Python and
- * JavaScript literals, comments, trailing commas and curly quotes.
+ * Parses the lists and dicts that people write in variables, options and settings files: JSON, or a literal as Python
+ * or JavaScript writes it, with comments, trailing commas, tuples, `60 * 60` and `timedelta(hours=1)`.
  */
 import { parseDuration } from './env-values.ts';
 
-/** Maps each opening quote to the quotes that can close it. */
-const QUOTES: Readonly<Record<string, string>> = {
-  '"': '"',
-  "'": "'",
-  '“': '”“',
-  '”': '”',
-  '„': '“”',
-  '‘': '’',
-  '«': '»',
-};
-
-const WORDS: Readonly<Record<string, unknown>> = {
-  true: true,
-  True: true,
-  false: false,
-  False: false,
-  null: null,
-  None: null,
-};
-
+const WORDS = new Map<string | undefined, unknown>(
+  Object.entries({ true: true, True: true, false: false, False: false, null: null, None: null }),
+);
 const ESCAPED: Readonly<Record<string, string>> = { n: '\n', t: '\t', r: '\r', b: '\b', f: '\f' };
 
-const WHITESPACE = /(?:\s|#.*|\/\/.*|\/\*[\s\S]*?\*\/)*/uy;
-const NUMBER = /[-+]?(?:0[xob][\da-f]+|\d[\d_]*(?:\.\d*)?(?:e[-+]?\d+)?|\.\d+)(?![\w.])/iuy;
+const WHITESPACE = /(?:\s+|#.*|\/\/.*|\/\*[\s\S]*?\*\/)*/uy;
+const STRING = /"[^"\\\n]*(?:\\.[^"\\\n]*)*"|'[^'\\\n]*(?:\\.[^'\\\n]*)*'/uy;
+const ESCAPE = /\\(?:(x[\da-fA-F]{2}|u[\da-fA-F]{4}|U00(?:0[\da-fA-F]|10)[\da-fA-F]{4})|(.))/gu;
+const NUMBER = String.raw`[-+]?(?:0[xob][\da-f]+|\d[\d_]*(?:\.\d*)?(?:e[-+]?\d+)?|\.\d+)(?![\w.])`;
+const PRODUCT = new RegExp(String.raw`${NUMBER}(?:\s*\*\s*${NUMBER})*`, 'iuy');
 const WORD = /[a-z_*][\w.*-]*/iuy;
-const TIMEDELTA = /(?:datetime\.)?timedelta\(([^()]*)\)/uy;
+const TIMEDELTA = /(?:datetime\.)?timedelta\([^()]*\)/uy;
 
-/** Receives a key that its dict already has, and the key's offset in the text. */
-type OnDuplicate = (name: string, at: number) => void;
+/**
+ * Parses `text`.
+ *
+ * @param warn - called for each key that its dict already has.
+ * @throws SyntaxError with the line and column. It quotes nothing, because the text may contain a password.
+ */
+export function parseLenientJson(text: string, warn?: (warning: string) => void): unknown {
+  return new Reader(text, warn).all();
+}
 
-/** Parses `text` leniently. Returns undefined if it is invalid or ambiguous. */
-export function parseLenientJson(text: string, onDuplicate?: OnDuplicate): unknown {
-  // If the text starts like `{\"a\": 1}`, its quotes were escaped for a shell, but no shell removed the backslashes.
-  // Remove them here.
-  const plain = /^\s*[[{]\s*\\"/u.test(text) ? text.replaceAll('\\"', '"') : text;
+/** Like `parseLenientJson`, but returns the error. */
+export function tryLenientJson(text: string): unknown {
   try {
-    return new Reader(plain, onDuplicate).all();
-  } catch {
-    // The text is invalid. Or it is nested so deeply that the recursive parser overflowed the stack, which is treated
-    // the same way.
-    return undefined;
+    return parseLenientJson(text);
+  } catch (error) {
+    return error;
   }
 }
 
 class Reader {
   readonly #text: string;
-  readonly #onDuplicate: OnDuplicate | undefined;
-  #position = 0;
+  readonly #warn: ((warning: string) => void) | undefined;
+  #at = 0;
 
-  constructor(text: string, onDuplicate?: OnDuplicate) {
-    this.#onDuplicate = onDuplicate;
+  constructor(text: string, warn?: (warning: string) => void) {
     this.#text = text;
+    this.#warn = warn;
   }
 
   all(): unknown {
     const value = this.#value();
-    if (this.#peek() !== '') this.#fail();
-    return value;
+    return this.#peek() === '' ? value : this.#fail('the end of the text');
   }
 
-  #consume(pattern: RegExp): RegExpExecArray | null {
-    pattern.lastIndex = this.#position;
-    const found = pattern.exec(this.#text);
-    if (found !== null) this.#position = pattern.lastIndex;
+  #fail(expected: string, at = this.#at): never {
+    const lines = this.#text.slice(0, at).split('\n');
+    const advice = /[“”„‘’«»]/u.test(this.#text.charAt(at)) ? '; use straight quotes' : '';
+    const column = (lines.at(-1) ?? '').length + 1;
+    throw new SyntaxError(`line ${lines.length}, column ${column}: expected ${expected}${advice}`);
+  }
+
+  #consume(pattern: RegExp): string | undefined {
+    pattern.lastIndex = this.#at;
+    const found = pattern.exec(this.#text)?.[0];
+    this.#at += found?.length ?? 0;
     return found;
   }
 
   /** Skips whitespace and comments, and returns the next character without consuming it. */
   #peek(): string {
     this.#consume(WHITESPACE);
-    return this.#text.charAt(this.#position);
+    return this.#text.charAt(this.#at);
   }
 
   #value(): unknown {
     const char = this.#peek();
-    if (char === '[') return this.#items(']');
-    if (char === '(') return this.#tuple();
+    const start = this.#at;
+    if (char === '"' || char === "'") return this.#string();
+    if (char === '[') return this.#items(']', () => this.#value());
     if (char === '{') return this.#dict();
-    if (Object.hasOwn(QUOTES, char)) return this.#string();
+    if (char === '(') return this.#tuple();
     const period = this.#consume(TIMEDELTA);
-    if (period !== null) return parseDuration(period[0]) ?? this.#fail();
-    const number = this.#consume(NUMBER);
-    if (number !== null) return this.#product(Number(number[0].replaceAll('_', '')));
-    const word = this.#consume(WORD)?.[0] ?? '';
-    return Object.hasOwn(WORDS, word) ? WORDS[word] : this.#fail();
-  }
-
-  #fail(): never {
-    throw new SyntaxError('no data');
-  }
-
-  /** Parses the rest of a multiplication such as `60 * 60`. */
-  #product(first: number): number {
-    let product = first;
-    while (this.#peek() === '*') {
-      this.#position += 1;
-      this.#peek();
-      product *= Number(this.#consume(NUMBER)?.[0].replaceAll('_', '') ?? this.#fail());
-    }
-    return Number.isNaN(product) ? this.#fail() : product;
+    if (period !== undefined) return parseDuration(period) ?? this.#fail('a period such as timedelta(hours=1)', start);
+    const product = this.#consume(PRODUCT);
+    if (product !== undefined) return multiply(product) ?? this.#fail('a number', start);
+    const word = this.#consume(WORD);
+    return WORDS.has(word) ? WORDS.get(word) : this.#fail('a value, such as a number or a text in quotes', start);
   }
 
   #string(): string {
-    const ends = QUOTES[this.#text.charAt(this.#position)] ?? '';
-    let text = '';
-    for (this.#position += 1; this.#position < this.#text.length; this.#position += 1) {
-      const char = this.#text.charAt(this.#position);
-      if (ends.includes(char)) {
-        this.#position += 1;
-        return text;
-      }
-      if (char === '\n') break;
-      text += char === '\\' ? this.#escaped() : char;
-    }
-    return this.#fail();
+    const start = this.#at;
+    const quoted = this.#consume(STRING) ?? this.#fail('a closing quote on this line');
+    return quoted.slice(1, -1).replace(ESCAPE, (_escape, code: string | undefined, char: string, at: number) => {
+      if (code !== undefined) return String.fromCodePoint(parseInt(code.slice(1), 16));
+      if (`"'\\/`.includes(char)) return char;
+      return ESCAPED[char] ?? this.#fail('a known escape; write a backslash twice', start + 1 + at);
+    });
   }
 
-  #escaped(): string {
-    this.#position += 1;
-    const char = this.#text.charAt(this.#position);
-    if (char === 'u' || char === 'x') {
-      const digits = this.#text.slice(this.#position + 1, this.#position + (char === 'u' ? 5 : 3));
-      if (!/^(?:[\da-f]{2}){1,2}$/iu.test(digits)) return this.#fail();
-      this.#position += digits.length;
-      return String.fromCharCode(parseInt(digits, 16));
-    }
-    return ESCAPED[char] ?? (/["'\\/]/u.test(char) ? char : this.#fail());
-  }
-
-  #items(end: string): unknown[] {
-    const items: unknown[] = [];
-    this.#position += 1;
+  #items<Item>(end: string, read: () => Item): Item[] {
+    const items: Item[] = [];
+    this.#at += 1;
     while (this.#peek() !== end) {
-      items.push(this.#value());
-      this.#comma(end);
+      items.push(read());
+      if (this.#peek() === ',') this.#at += 1;
+      else if (this.#peek() !== end) this.#fail(`"," or "${end}"`);
     }
-    this.#position += 1;
+    this.#at += 1;
     return items;
   }
 
   /** Parses a Python tuple. As in Python, `('json')` without a comma is just the value inside the parentheses. */
   #tuple(): unknown {
-    const start = this.#position;
-    const items = this.#items(')');
-    const isTuple = items.length !== 1 || /,\s*\)$/u.test(this.#text.slice(start, this.#position));
-    return isTuple ? items : items[0];
+    const items = this.#items(')', () => ({ value: this.#value(), hasComma: this.#peek() === ',' }));
+    const [first] = items;
+    return first?.hasComma === false ? first.value : items.map(({ value }) => value);
   }
 
   #dict(): unknown {
     const entries = new Map<string, unknown>();
-    this.#position += 1;
-    while (this.#peek() !== '}') {
-      const name = Object.hasOwn(QUOTES, this.#peek()) ? this.#string() : this.#consume(WORD)?.[0];
-      if (name === undefined || this.#peek() !== ':') return this.#fail();
-      this.#position += 1;
-      if (entries.has(name)) this.#onDuplicate?.(name, this.#position);
-      entries.set(name, this.#value());
-      this.#comma('}');
-    }
-    this.#position += 1;
+    this.#items('}', () => {
+      const key = /["']/u.test(this.#peek()) ? this.#string() : (this.#consume(WORD) ?? this.#fail('a key'));
+      if (entries.has(key)) this.#warn?.(duplicateKey(key, this.#text.slice(0, this.#at).split('\n').length));
+      if (this.#peek() !== ':') this.#fail('":"');
+      this.#at += 1;
+      entries.set(key, this.#value());
+    });
     return Object.fromEntries(entries);
   }
+}
 
-  #comma(end: string): void {
-    const char = this.#peek();
-    if (char === ',') this.#position += 1;
-    else if (char !== end) this.#fail();
-  }
+/** Returns the warning about a key that a settings file repeats. */
+export function duplicateKey(key: string, line: number): string {
+  return `line ${line}: ${JSON.stringify(key)} is a duplicate key; this value is used`;
+}
+
+/** Returns the value of a number, or of a product such as `60 * 60`. Returns undefined for invalid digits, as in `0b2`. */
+function multiply(product: string): number | undefined {
+  const factors = product.replace(/[\s_]/gu, '').split('*');
+  const value = factors.reduce((result, factor) => result * Number(factor), 1);
+  return Number.isNaN(value) ? undefined : value;
 }

@@ -11,7 +11,7 @@ import { editDistance } from '../util/values/nearest.ts';
 import { errorText, fieldsToJson, fieldsToText } from './normalize-args.ts';
 import { LEVEL_NAMES, SEVERITY, type LogMethod } from './levels.ts';
 import { printable, printableLines } from './celery-log-lines.ts';
-import { strftime } from './strftime.ts';
+import { timeFormatter } from './strftime.ts';
 
 const PROCESS_FORMAT = '[%(asctime)s: %(levelname)s/%(processName)s] %(message)s';
 const TASK_FORMAT = '[%(asctime)s: %(levelname)s/%(processName)s] %(task_name)s[%(task_id)s]: %(message)s';
@@ -131,10 +131,11 @@ function textFormat(template: string, dateFormat: string | null = null): Render 
       pieces.push(() => '%');
       continue;
     }
+    const formatTime = name === 'asctime' && dateFormat !== null ? timeFormatter(dateFormat) : null;
     const read =
-      name === 'asctime' && dateFormat !== null
-        ? ({ timeMs }: LogRecord) => strftime(dateFormat, new Date(timeMs))
-        : (attributeNamed(name) ?? fieldNamed(name));
+      formatTime === null
+        ? (attributeNamed(name) ?? fieldNamed(name))
+        : ({ timeMs }: LogRecord) => formatTime(new Date(timeMs));
     const isPlain = type === 's' && width === '' && precision === undefined;
     pieces.push(isPlain ? read : (record) => convert(read(record), type, left === '-', width, precision));
   }

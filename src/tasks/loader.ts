@@ -7,7 +7,7 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { extname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { rejectUtf16 } from '../config/read-text.ts';
+import { rejectUtf16 } from '../util/system/file-errors.ts';
 import { ConfigError } from '../errors.ts';
 import { recordFile, recordFolder } from '../util/system/loaded-files.ts';
 import { addAppModule, importTarget } from '../util/system/shared-packages.ts';

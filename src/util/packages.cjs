@@ -14,7 +14,10 @@ function once(load) {
 }
 
 exports.acorn = once(() => require('acorn'));
+exports.dotenv = once(() => require('dotenv'));
+exports.encoding = once(() => require('@exodus/bytes/encoding-lite.js'));
 exports.msgpackr = once(() => require('msgpackr'));
+exports.strftime = once(() => require('strftime'));
 exports.suncalc = once(() => require('suncalc'));
 exports.winston = once(() => require('winston'));
 exports.yaml = once(() => require('yaml'));

@@ -186,6 +186,7 @@ test('ioredis, commander and uuid are imported, and the bill of materials lists 
     bomFormat: 'CycloneDX',
     components: [
       copy('@dagrejs/dagre', page),
+      copy('@exodus/bytes', 'dist/util/encoding.cjs'),
       copy('msgpackr', 'dist/util/msgpackr.cjs'),
       copy('preact', page),
       copy('swagger-ui-dist', 'dist/manager/api/swagger-ui/swagger-ui-bundle.js'),

@@ -6,6 +6,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { runInContext } from 'node:vm';
+import * as encoding from '@exodus/bytes/encoding-lite.js';
 import { TestEnvironment } from 'jest-environment-node';
 import { note } from '../../scripts/test/journal.mjs';
 import { CleanupScopes } from './cleanup-scopes.mjs';
@@ -44,6 +45,7 @@ export default class Environment extends TestEnvironment {
   async setup() {
     await super.setup();
     runInContext(`const { ${BUILT_INS} } = globalThis;`, this.getVmContext());
+    this.global[Symbol.for('@exodus/bytes')] = encoding;
     this.global.addTestCleanup = (close, options) => this.#cleanups.add(close, options);
   }
 

@@ -1,7 +1,7 @@
 /** Parses schedules from the `beat_schedule` setting and from redbeat's JSON in Redis. */
 import { flag, readLenient } from '../../config/kinds.ts';
 import { parseNumber, parseDuration, cleanEnvValue } from '../../config/env-values.ts';
-import { parseLenientJson } from '../../config/lenient-json.ts';
+import { tryLenientJson } from '../../config/lenient-json.ts';
 import { ConfigError } from '../../errors.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
@@ -66,7 +66,7 @@ function read(value: unknown): Schedule {
 function parseScheduleString(text: string): Schedule {
   const line = cleanEnvValue(text);
   const fields = /^(?:celery\.schedules\.)?crontab\((.*)\)$/su.exec(line)?.[1]?.replace(/\b([a-z_]+)\s*=/gu, '$1:');
-  const written = fields === undefined ? undefined : parseLenientJson(`{${fields}}`);
+  const written = fields === undefined ? undefined : tryLenientJson(`{${fields}}`);
   if (isPlainObject(written)) return crontab(written);
   const seconds = parseNumber(line);
   if (typeof seconds === 'number') return schedule(seconds);

@@ -1,6 +1,6 @@
 /** Parsers for option values. commander reports the errors they throw as usage errors that name the option. */
 import { InvalidArgumentError } from 'commander';
-import { jsonHint, parseNumber, parseQuantity } from '../../config/env-values.ts';
+import { parseNumber, parseQuantity } from '../../config/env-values.ts';
 import { parseLenientJson } from '../../config/lenient-json.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
@@ -140,12 +140,9 @@ export function umask(text: string): number {
 
 function json(text: string, expected: string): unknown {
   try {
-    return JSON.parse(text) as unknown;
+    return parseLenientJson(text);
   } catch (error) {
-    const written = parseLenientJson(text);
-    if (written !== undefined) return written;
-    const reason = errorMessage(error);
-    throw new InvalidArgumentError(`It must be ${expected}, but is not valid JSON: ${reason}${jsonHint(text)}.`);
+    throw new InvalidArgumentError(`It must be ${expected}, but is not valid JSON: ${errorMessage(error)}.`);
   }
 }
 

@@ -11,8 +11,8 @@ import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { BroadcastChannel, getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 import type { CredentialProvider } from '../../config/kinds.ts';
-import { parseLenientJson } from '../../config/lenient-json.ts';
-import { decodeSecret, stripCodeFence } from '../../config/read-text.ts';
+import { tryLenientJson } from '../../config/lenient-json.ts';
+import { decodeSecret } from '../../config/read-text.ts';
 import { BrokerConnectionError, ConfigError } from '../../errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -156,24 +156,15 @@ async function fromFile(path: string): Promise<Credentials> {
   const bytes = await readFile(path).catch((cause: unknown) => {
     throw new ConfigError(`cannot read "${path}" (${String((cause as NodeJS.ErrnoException).code)})`, { cause });
   });
-  const text = stripCodeFence(decodeSecret(bytes)).trim();
-  const value = text.includes('{') ? parseObject(text) : undefined;
-  if (/^\{\s*"/u.test(text)) {
-    if (value === undefined) throw new Error(`"${path}" starts like JSON but is not valid JSON`);
+  const text = decodeSecret(bytes).trim();
+  const value = tryLenientJson(text);
+  if (/^(?:\{\s*["“”„«]|```\w*\n)/u.test(text)) {
+    if (value instanceof Error) throw new Error(`"${path}" starts like JSON but is not valid JSON: ${value.message}`);
     return validateCredentials(value);
   }
   const found = validateCredentials(isObjectNotArray(value) && 'password' in value ? value : text);
   const untrimmed = bytes.toString().replace(/\r?\n$/u, '');
   return untrimmed === found.password ? found : { ...found, untrimmed };
-}
-
-/** Returns undefined for invalid text. The error of JSON.parse is dropped, because it quotes the secret. */
-function parseObject(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return parseLenientJson(text);
-  }
 }
 
 function validateCredentials(given: unknown): Credentials {

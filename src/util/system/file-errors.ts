@@ -1,6 +1,7 @@
 /** Explains errors of the file system in plain words. */
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { ConfigError } from '../../errors.ts';
 
 const REASONS: Readonly<Record<string, string>> = {
   EISDIR: 'it is a folder, not a file',
@@ -19,4 +20,22 @@ export function fileErrorReason(error: unknown): string {
   if (code !== 'ENOENT') return REASONS[code] ?? message;
   const folder = dirname(path ?? '.');
   return existsSync(folder) ? 'it does not exist' : `the folder ${folder} does not exist`;
+}
+
+/**
+ * Explains why Node.js could not parse a module or package.json, if the reason is UTF-16, which Windows PowerShell writes.
+ *
+ * @throws ConfigError if the file is UTF-16.
+ */
+export function rejectUtf16(file: string): void {
+  let start: Buffer;
+  try {
+    start = readFileSync(file).subarray(0, 4);
+  } catch {
+    // The file is unreadable, so its encoding is not the problem. The caller reports its own error.
+    return;
+  }
+  // With or without a byte order mark, UTF-16 has a zero byte in its first ASCII character.
+  if (start.includes(0))
+    throw new ConfigError(`${file} is UTF-16, which Node.js does not read; save the file as UTF-8`);
 }

@@ -75,13 +75,20 @@ test.each<[string, string | Buffer]>([
   ['JSON and a byte order mark', '\uFEFF{"password": "one-secret"}'],
   ['JSON in big-endian UTF-16', Buffer.from('\uFEFF{"password": "one-secret"}', 'utf16le').swap16()],
   ['JSON after a comment', '// rotated daily\n{"password": "one-secret"}'],
-  ['JSON in a Markdown fence', '```json\n{"password": "one-secret"}\n```\n'],
   ['JSON and a trailing comma', '{"password": "one-secret",}'],
   ["Python's quotes", "{'username': 'one', 'password': 'one-secret', 'expiresAt': None}"],
   ['JSON with a note in Latin-1', Buffer.from('{"password": "one-secret", "note": "für uns"}', 'latin1')],
 ])('a credentials file with %s gives its password', async (_name, content) => {
   write(content);
   expect(await open(targetWith(file)).command('ACL', 'WHOAMI')).toBe('one');
+});
+
+test.each([
+  ['```json\n{"password": "one-secret"}\n```\n', 'line 1, column 1: expected a value'],
+  ['{“password”: “one-secret”}', 'line 1, column 2: expected a key; use straight quotes'],
+])('the credentials file %j is refused with the place of its mistake', async (content, message) => {
+  write(content);
+  await expect(open(targetWith(file)).connect()).rejects.toThrow(message);
 });
 
 test.each([' spaced ', '\uFEFFmarked', 'ends\n', '{password: 1x}', "{'password': 'x'}"])(

@@ -4,7 +4,7 @@
  */
 import { expect, test } from '@jest/globals';
 import { resolveConfig } from '../../../src/config/config.ts';
-import { loadSettings } from '../../../src/config/load.ts';
+import { loadSettings } from '../../../src/client/load-settings.ts';
 import { Project } from '../../support/adopting.ts';
 import { useRedis } from '../../support/fixture.ts';
 import { findPython, python, startPythonWorker, startWorker } from '../../support/processes.ts';

@@ -186,7 +186,11 @@ describe('setting values', () => {
     ['broker_failover_strategy', 'roundrobin', 'did you mean "round-robin"?'],
     ['celeriac_health_port', 99_999, 'must be a whole number from 0 to 65535, or null, not 99999'],
     ['task_time_limit', '1,5', '; write a point before fractions, and nothing between thousands'],
-    ['accept_content', "('json', yaml)", 'must be a list of strings, not "(\'json\', yaml)"; JSON has double quotes'],
+    [
+      'accept_content',
+      "('json', yaml)",
+      'must be a list of strings, not "(\'json\', yaml)"; line 1, column 10: expected a value',
+    ],
     ['celery', { task_acks_late: true }, 'unknown setting "celery"; put the settings in it at the top level'],
     ['CELERY', { broker_url: 'redis://h' }, 'unknown setting "CELERY"; put the settings in it at the top level'],
     ['task_default_queue', () => 'x', 'not a function'],
@@ -463,7 +467,13 @@ describe('environment variables', () => {
   test.each([
     ['CELERY_WORKER_CONCURRENCY', '1,000', 'write a point before fractions, and nothing between thousands'],
     ['CELERY_TASK_DEFAULT_QUEUE', 'None', 'leave it out for the default'],
-    ['CELERIAC_MANAGER_API_KEYS', '{"ci": {key: hunter2}}', 'JSON has names in double quotes'],
+    [
+      'CELERIAC_MANAGER_API_KEYS',
+      '{"ci": {key: hunter2}}',
+      'line 1, column 14: expected a value, such as a number or a text in quotes',
+    ],
+    ['CELERY_TASK_ROUTES', '{“a”: “b”}', 'line 1, column 2: expected a key; use straight quotes'],
+    ['CELERY_BROKER_URL', '[“redis://a”]', 'use straight quotes'],
     ['CELERY_TIMEZONE', 'new york', 'did you mean "America/New_York"\\?'],
     ['CELERY_WORKER_CONCURRENCY', '${CPUS}', '\\$\\{CPUS\\} was not expanded, as it would be by a shell'],
   ])('%s=%s is rejected with the hint: %s', (variable, value, advice) => {

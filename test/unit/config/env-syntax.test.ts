@@ -18,8 +18,6 @@ test.each(['', '  ', '\t', '\u00A0', '  # a comment', '\t# A=1', "# it's"])(
 test.each([
   ['\tA = b c ', 'b c'],
   ['export  A=b=c', 'b=c'],
-  ['set A=b', 'b'],
-  ['$env:A = "b"', 'b'],
   ['A: redis://h?x=1', 'redis://h?x=1'],
   ['\uFEFFA=b', 'b'],
   ['A=', ''],
@@ -30,6 +28,9 @@ test.each([
   ["A='b\\nc'", 'b\\nc'],
   ['A=`b"c`', 'b"c'],
   ['A="b\n  \n # c\nD=e"', 'b\n  \n # c\nD=e'],
+  ['A="C:\\certs\\root.pem"', 'C:\\certs\\root.pem'],
+  ['A="{\n\\"b\\": 1\n}" # c', '{\n"b": 1\n}'],
+  ['A=\'"b"\'', '"b"'],
   ['A="C:\\dir\\"', 'C:\\dir\\'],
   ['A="{\\"b\\": 1}"', '{"b": 1}'],
 ])('the env file text %j sets its variable to %j', (line, A) => {
@@ -39,9 +40,12 @@ test.each([
 test.each([
   ['[section]', {}, 'is ignored'],
   ['A secret', {}, 'is ignored'],
+  ['Redis:', {}, 'is ignored'],
+  ['set A=secret', {}, 'is ignored'],
+  ['$env:A = "secret"', {}, 'is ignored'],
   ['A=b#secret', { A: 'b' }, 'ends at "#"'],
   ['A="secret', { A: '"secret' }, 'no closing quote'],
-  ['A="b" secret', { A: 'b' }, 'second quote'],
+  ['A="b" secret', { A: '"b" secret' }, 'no closing quote at its end'],
 ])('the env file text %j gives a warning with its line number and without its value', (line, variables, warning) => {
   expect(parse(line)).toEqual([variables, expect.stringMatching(`^(?!.*secret)line 2.*${warning}`)]);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { strftime } from '../../../src/log/strftime.ts';
+import { timeFormatter } from '../../../src/log/strftime.ts';
 
 /** As Python 3.12's time.strftime wrote them. */
 test.each<[format: string, date: [number, number, number, number, number, number], expected: string]>([
@@ -17,7 +17,8 @@ test.each<[format: string, date: [number, number, number, number, number, number
   // The tests run in New York's time zone.
   ['%s %z %Z', [2026, 0, 5, 7, 8, 9], '1767614889 -0500 EST'],
   ['%z %Z', [2026, 6, 4, 1, 2, 3], '-0400 EDT'],
+  ['%-d.%-m. 100%%V', [2026, 0, 5, 0, 0, 0], '5.1. 100%V'],
   ['100%% %Q %', [2026, 0, 1, 0, 0, 0], '100% %Q %'],
 ])('strftime("%s") formats %j as Python does', (format, date, expected) => {
-  expect(strftime(format, new Date(...date))).toBe(expected);
+  expect(timeFormatter(format)(new Date(...date))).toBe(expected);
 });

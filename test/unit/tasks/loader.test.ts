@@ -124,9 +124,9 @@ beforeAll(async () => {
   };
   for (const source of [
     'errors',
-    'config/read-text',
     'util/async/timers',
     'util/values/global-singleton',
+    'util/system/file-errors',
     'util/system/loaded-files',
     'util/system/shared-packages',
     'util/system/typescript',

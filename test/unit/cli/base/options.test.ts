@@ -85,13 +85,13 @@ test('-Q warns about a name that looks like a list, unless such a queue exists',
   expect(queueListWarning(undefined, () => false)).toBeUndefined();
 });
 
-test('a JSON option accepts Python literals, and gives a hint for invalid JSON', () => {
+test('a JSON option accepts Python literals, and names the place of a mistake', () => {
   expect(jsonList("['a', None]")).toEqual(['a', null]);
   expect(() => jsonList("['a', b]")).toThrow(
-    /^It must be a JSON list, as '\[1, 2\]', but is not valid JSON: .*; JSON has double quotes\.$/u,
+    /^It must be a JSON list, as '\[1, 2\]', but is not valid JSON: line 1, column 7: expected a value, such as a number or a text in quotes\.$/u,
   );
   expect(() => jsonList('1, 2')).toThrow("It must be a JSON list, as '[1, 2]', but is not valid JSON");
-  expect(() => jsonDict('{"x": None y}')).toThrow('; JSON has true, false and null.');
+  expect(() => jsonDict('{"x": None y}')).toThrow('line 1, column 12: expected "," or "}".');
 });
 
 function parse(args: readonly string[], env: NodeJS.ProcessEnv): Record<string, unknown> {

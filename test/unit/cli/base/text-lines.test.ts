@@ -24,6 +24,10 @@ test('an invalid UTF-8 line is returned as null, and the other lines are still r
   expect(await linesOf(Buffer.from('a\ngrüße\nb\n', 'latin1'))).toEqual(['a', null, 'b']);
 });
 
-test('UTF-16 without a byte order mark is rejected', async () => {
-  await expect(linesOf(Buffer.from('{}', 'utf16le'))).rejects.toThrow('jobs.jsonl is not valid UTF-8');
+test('a line of UTF-16 without a byte order mark is returned as null', async () => {
+  expect(await linesOf(Buffer.from('{}', 'utf16le'))).toEqual([null]);
+});
+
+test('a replacement character in valid UTF-8 is text like any other', async () => {
+  expect(await linesOf(Buffer.from('a\uFFFD'))).toEqual(['a\uFFFD']);
 });

@@ -3,7 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { loadSettings, sourceOf } from '../../../src/config/load.ts';
+import { loadSettings } from '../../../src/client/load-settings.ts';
+import { sourceOf } from '../../../src/config/sources.ts';
 import { ConfigError } from '../../../src/errors.ts';
 
 let cwd: string;
@@ -41,7 +42,9 @@ beforeAll(() => {
     'quotes.json': "{ 'result_expires': 5 }",
     'fenced.yaml': '```yaml\ntask_acks_late: true\n```\n',
     'tabs.yaml': 'task_routes:\n\tmail:\n\t\tqueue: mails\n',
-    'mixed.yaml': 'task_routes:\n  mail:\n\t\tqueue: mails\n',
+    'fenced.json': '```json\n{}\n```\n',
+    'alias.yaml': 'imports: [*.tasks]\n',
+    'twice.yaml': 'a: &a {b: 1}\nc: {<<: *a, b: 2}\na:\n  b: 3\n',
     'remark.json': '{\n  // an hour\n  "result_expires": 3600\n}',
     'star.yaml': 'task_routes:\n  *.mail: mails\n',
     'percent.yaml': 'worker_log_format: %(message)s\n',
@@ -79,7 +82,6 @@ describe('the settings loader', () => {
       { task_routes: { a: { queue: 'mails' }, b: { queue: 'mails', priority: 3 } } },
     ],
     ['octal numbers in YAML, as in Python', 'octal.yaml', { worker_umask: 0o22 }],
-    ['YAML with Unicode spaces from a web page', 'blanks.yaml', { task_acks_late: true }],
     ['UTF-16LE with a byte order mark', 'utf-16.yaml', { task_default_queue: 'grüße' }],
     ['UTF-16BE with a byte order mark', 'utf-16-be.json', { task_default_queue: 'grüße' }],
     [
@@ -94,8 +96,6 @@ describe('the settings loader', () => {
     ['JSON as Python prints it', 'python.json', { result_expires: 5, task_acks_late: true }],
     ['JSON with single quotes', 'quotes.json', { result_expires: 5 }],
     ['JSON with comments', 'remark.json', { result_expires: 3600 }],
-    ['YAML in a Markdown code fence', 'fenced.yaml', { task_acks_late: true }],
-    ['YAML indented with tabs', 'tabs.yaml', { task_routes: { mail: { queue: 'mails' } } }],
     ['an export of a package', 'our-settings:nested.deep', { task_acks_late: true }],
   ])('reads %s', (_what, spec, expected) => {
     expect(load(spec)).toEqual(expected);
@@ -118,10 +118,11 @@ describe('the settings loader', () => {
 
   test.each([
     ['./nothing', 'there is no settings module "./nothing" in '],
-    ['bad.json', 'bad.json: SyntaxError: line 1: Unexpected token'],
-    ['mixed.yaml', 'Tabs are not allowed as indentation at line 3'],
-    ['secret.json', "SyntaxError: line 3: Unexpected token 'r'"],
-    ['commas.json', 'line 2: Expected double-quoted property name'],
+    ['bad.json', 'bad.json: SyntaxError: line 1, column 21: expected a value'],
+    ['fenced.yaml', 'at line 1, column 1'],
+    ['fenced.json', 'line 1, column 1: expected a value'],
+    ['secret.json', 'line 3, column 17: expected a value'],
+    ['commas.json', 'line 2, column 38: expected a key'],
     ['star.yaml', 'at line 2, column 11; put what begins with * in quotes'],
     ['percent.yaml', 'at line 1, column 20; put what begins with % in quotes'],
     ['empty.yaml', 'empty.yaml is empty'],
@@ -147,6 +148,7 @@ describe('the settings loader', () => {
   test('warns about a duplicate JSON key, with its line number', () => {
     expect(sourceOf(load('twice.json'))).toEqual({
       name: 'twice.json',
+      hasNamespace: false,
       warnings: [
         'line 2: "b" is a duplicate key; this value is used',
         'line 4: "a" is a duplicate key; this value is used',

@@ -9,14 +9,15 @@ import { dirname, extname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { types } from 'node:util';
 import type { ScalarTag, Tags, YAMLParseError } from 'yaml';
+import { parseLenientJson } from '../config/lenient-json.ts';
+import { readText } from '../config/read-text.ts';
+import { recordSource } from '../config/sources.ts';
+import { camelCase, SETTING_NAMES } from '../config/table.ts';
 import { ConfigError } from '../errors.ts';
 import { yaml } from '../util/packages.cjs';
+import { rejectUtf16 } from '../util/system/file-errors.ts';
 import { recordFile } from '../util/system/loaded-files.ts';
 import { prepareRequire, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
-import { readText, rejectUtf16, stripCodeFence } from './read-text.ts';
-import { camelCase, SETTING_NAMES } from './table.ts';
-import { jsonHint } from './env-values.ts';
-import { parseLenientJson } from './lenient-json.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
 /** Options of `app.configFromObject()`. */
@@ -41,27 +42,6 @@ export interface LoadOptions {
 const EXTENSIONS = ['.mjs', '.js', '.cjs', '.ts', '.mts', '.cts', '.json', '.yaml', '.yml'];
 const KNOWN: ReadonlySet<string> = new Set(SETTING_NAMES.flatMap((name) => [name, camelCase(name)]));
 
-interface Source {
-  /** The file path or package name that the settings were loaded from. */
-  readonly name: string;
-  /** Non-fatal problems found while loading. */
-  readonly warnings: readonly string[];
-}
-
-const sources = new WeakMap<object, Source>();
-
-const fromNamespace = new WeakSet<object>();
-
-/** Returns true if `settings` were loaded with the `namespace` option. */
-export function isFromNamespace(settings: object): boolean {
-  return fromNamespace.has(settings);
-}
-
-/** Returns the file or package that `settings` were loaded from, or undefined if they were passed as an object. */
-export function sourceOf(settings: unknown): Source | undefined {
-  return typeof settings === 'object' && settings !== null ? sources.get(settings) : undefined;
-}
-
 /**
  * Loads settings without validating them.
  *
@@ -85,8 +65,7 @@ export function loadSettings(source: unknown, options: LoadOptions = {}): Readon
     throw new ConfigError(
       `the settings${isPath ? ` in ${String(source)}` : ''} must be a plain object, not a function, promise, Map or list`,
     );
-  if (namespace !== '') fromNamespace.add(read);
-  if (isPath) sources.set(read, { name: String(source), warnings });
+  recordSource(read, { name: isPath ? String(source) : undefined, warnings, hasNamespace: namespace !== '' });
   return read;
 }
 
@@ -202,9 +181,9 @@ function read(file: string, warnings: string[]): unknown {
   if (Object.hasOwn(UNSUPPORTED_FILES, extension)) throw new ConfigError(`${file} ${UNSUPPORTED_FILES[extension]}`);
   try {
     if (['.json', '.yaml', '.yml'].includes(extension)) {
-      const text = stripCodeFence(readText(file));
+      const text = readText(file);
       if (text.trim() === '') throw new ConfigError(`the settings file ${file} is empty`);
-      return extension === '.json' ? parseJson(text, warnings) : parseYaml(text);
+      return extension === '.json' ? parseLenientJson(text, (warning) => warnings.push(warning)) : parseYaml(text);
     }
     if (!/^(?:\.[cm]?[jt]sx?)?$/u.test(extension)) {
       throw new ConfigError(`${file} is not a settings file: celeriac reads JSON, YAML, JavaScript and TypeScript`);
@@ -214,59 +193,6 @@ function read(file: string, warnings: string[]): unknown {
     if (cause instanceof ConfigError) throw cause;
     throw new ConfigError(`cannot read the settings in ${file}: ${describeLoadError(cause)}`, { cause });
   }
-}
-
-/**
- * Parses a JSON settings file. A syntax error names the line number but does not quote the line, which may contain a
- * password.
- */
-function parseJson(text: string, warnings: string[]): unknown {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch (cause) {
-    const written = parseLenientJson(text, (name, at) => warnings.push(duplicateKey(text, at, JSON.stringify(name))));
-    if (written !== undefined) return written;
-    const { message } = cause as SyntaxError;
-    const [, excerpt = ''] = /"(.*)"(?:\.{3})? is not valid JSON$/su.exec(message) ?? [];
-    const at = Number(/at position (\d+)/u.exec(message)?.[1] ?? text.indexOf(excerpt) + excerpt.length / 2);
-    const what = message.replace(/(?:, (?:\.{3})?".*| (?:in JSON )?at position .*)$/su, '');
-    const line = lineAt(text, at);
-    // Search the failing line and the one before it for a common JSON mistake. For a trailing comma, the parser reports
-    // the closing bracket, which is usually on the line after the comma.
-    const near = text
-      .split('\n')
-      .slice(Math.max(0, line - 2), line)
-      .join('\n');
-    throw new SyntaxError(`line ${line}: ${what}${jsonHint(near)}`, { cause });
-  }
-  warnings.push(...duplicateKeyWarnings(text));
-  return value;
-}
-
-function lineAt(text: string, at: number): number {
-  return text.slice(0, at).split('\n').length;
-}
-
-function duplicateKey(text: string, at: number, name: string): string {
-  return `line ${lineAt(text, at)}: ${name} is a duplicate key; this value is used`;
-}
-
-/** Returns a warning for each duplicate key in a JSON object, because `JSON.parse` silently keeps the last value. */
-function duplicateKeyWarnings(json: string): string[] {
-  const repeated: string[] = [];
-  const open: (Set<string> | null)[] = [];
-  for (const { 0: token, 1: colon, index } of json.matchAll(/"(?:[^"\\]|\\.)*"(\s*:)?|[{}[\]]/gsu)) {
-    if (token === '{' || token === '[') open.push(token === '{' ? new Set() : null);
-    else if (token === '}' || token === ']') open.pop();
-    else if (colon !== undefined) {
-      const name = token.slice(0, -colon.length);
-      const names = open.at(-1);
-      if (names?.has(name) === true) repeated.push(duplicateKey(json, index, name));
-      names?.add(name);
-    }
-  }
-  return repeated;
 }
 
 function parseYaml(given: string): unknown {
