@@ -8,13 +8,12 @@ import { createRequire } from 'node:module';
 import { dirname, extname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { types } from 'node:util';
-import type { ScalarTag, Tags, YAMLParseError } from 'yaml';
-import { parseLenientJson } from '../config/lenient-json.ts';
+import { duplicateKey, parseLenientJson } from '../config/lenient-json.ts';
 import { readText } from '../config/read-text.ts';
 import { recordSource } from '../config/sources.ts';
 import { camelCase, SETTING_NAMES } from '../config/table.ts';
 import { ConfigError } from '../errors.ts';
-import { yaml } from '../util/packages.cjs';
+import { loadYaml } from '../protocol/serializers/yaml.ts';
 import { rejectUtf16 } from '../util/system/file-errors.ts';
 import { recordFile } from '../util/system/loaded-files.ts';
 import { prepareRequire, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
@@ -183,7 +182,9 @@ function read(file: string, warnings: string[]): unknown {
     if (['.json', '.yaml', '.yml'].includes(extension)) {
       const text = readText(file);
       if (text.trim() === '') throw new ConfigError(`the settings file ${file} is empty`);
-      return extension === '.json' ? parseLenientJson(text, (warning) => warnings.push(warning)) : parseYaml(text);
+      return extension === '.json'
+        ? parseLenientJson(text, (warning) => warnings.push(warning))
+        : parseYaml(text, warnings);
     }
     if (!/^(?:\.[cm]?[jt]sx?)?$/u.test(extension)) {
       throw new ConfigError(`${file} is not a settings file: celeriac reads JSON, YAML, JavaScript and TypeScript`);
@@ -195,52 +196,12 @@ function read(file: string, warnings: string[]): unknown {
   }
 }
 
-function parseYaml(given: string): unknown {
-  // Repair two kinds of indentation that YAML rejects: non-breaking spaces (from text copied off web pages) and tabs.
-  // Convert tabs only if no line is indented with spaces. If a file mixes both, it is unknown how many spaces a tab
-  // stands for.
-  const isTabIndented = !/^ +[^\s#]/mu.test(given);
-  const text = given
-    .replaceAll('\u00A0', ' ')
-    .replace(/^\t+/gmu, (tabs) => (isTabIndented ? '  '.repeat(tabs.length) : tabs));
-  try {
-    const value: unknown = yaml().parse(text, {
-      customTags: withPythonTags,
-      merge: true,
-      logLevel: 'error',
-    });
-    // The parser returns null if the whole file is commented out.
-    return value ?? {};
-  } catch (cause) {
-    const { message, linePos } = cause as YAMLParseError;
-    const [first = ''] = message.split(/:?\n/u);
-    const line = text.split('\n')[(linePos?.[0].line ?? 0) - 1] ?? '';
-    // If the failing line has a key or value that starts with a character that is special in YAML, suggest quoting it.
-    // Examples: `*.mail: mails`, `format: %(message)s`.
-    const [, special] = /(?:^|[\s:[{,-])([*&%@`!|>])/u.exec(line.replace(/"[^"]*"|'[^']*'/gu, '""')) ?? [];
-    const advice = special === undefined ? '' : `; put what begins with ${special} in quotes`;
-    throw new SyntaxError(`${first}${advice}`, { cause });
-  }
-}
-
-/** Parses yes/no and on/off as booleans, as Python's YAML parser does and as users expect. */
-const ON_AND_OFF: ScalarTag = {
-  tag: 'tag:yaml.org,2002:bool',
-  default: true,
-  test: /^(?:yes|Yes|YES|no|No|NO|on|On|ON|off|Off|OFF)$/u,
-  resolve: (text) => /^(?:yes|on)$/iu.test(text),
-};
-
-/** Parses numbers with a leading zero as octal, as Python's YAML parser does. Example: `worker_umask: 022`. */
-const OCTAL: ScalarTag = {
-  tag: 'tag:yaml.org,2002:int',
-  default: true,
-  test: /^[-+]?0[0-7]+$/u,
-  resolve: (text) => parseInt(text, 8),
-};
-
-function withPythonTags(tags: Tags): Tags {
-  return [ON_AND_OFF, OCTAL, ...tags];
+function parseYaml(text: string, warnings: string[]): unknown {
+  // Text from web pages has non-breaking spaces. YAML reads them as letters, so an indented key would move to the top.
+  const line = text.split('\n').findIndex((each) => /^[ -]*\u00A0|^[^"'#]*:\u00A0/u.test(each));
+  if (line !== -1) throw new SyntaxError(`line ${line + 1} has a non-breaking space; replace it with a plain space`);
+  // The value is null if the whole file is commented out.
+  return loadYaml(text, (key, at) => warnings.push(duplicateKey(key, at))) ?? {};
 }
 
 function requireModule(file: string): unknown {

@@ -135,7 +135,11 @@ export const integer = kindOf<number>({
 
 /** A finite, non-negative number. Fractions are allowed. */
 export const amount = kindOf<number>({
-  check: (value) => (typeof value === 'number' && value >= 0 && value < Infinity ? value : undefined),
+  check: (given) => {
+    // A file may have Python's sys.maxsize for "never", which is read as a bigint.
+    const value = typeof given === 'bigint' && given > Number.MAX_SAFE_INTEGER ? Number(given) : given;
+    return typeof value === 'number' && value >= 0 && value < Infinity ? value : undefined;
+  },
   expected: 'a number from 0',
   fromText: parseNumber,
 });

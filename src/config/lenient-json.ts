@@ -18,7 +18,7 @@ const WORD = /[a-z_*][\w.*-]*/iuy;
 const TIMEDELTA = /(?:datetime\.)?timedelta\([^()]*\)/uy;
 
 /**
- * Parses `text`.
+ * Parses `text`. An integer that a number cannot hold exactly becomes a bigint.
  *
  * @param warn - called for each key that its dict already has.
  * @throws SyntaxError with the line and column. It quotes nothing, because the text may contain a password.
@@ -134,8 +134,10 @@ export function duplicateKey(key: string, line: number): string {
 }
 
 /** Returns the value of a number, or of a product such as `60 * 60`. Returns undefined for invalid digits, as in `0b2`. */
-function multiply(product: string): number | undefined {
+function multiply(product: string): number | bigint | undefined {
   const factors = product.replace(/[\s_]/gu, '').split('*');
   const value = factors.reduce((result, factor) => result * Number(factor), 1);
-  return Number.isNaN(value) ? undefined : value;
+  if (Number.isNaN(value)) return undefined;
+  const isLong = !Number.isSafeInteger(value) && factors.every((factor) => /^[-+]?\d+$|^0[xob]/iu.test(factor));
+  return isLong ? factors.reduce((result, factor) => result * BigInt(factor), 1n) : value;
 }

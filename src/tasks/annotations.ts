@@ -96,7 +96,8 @@ function pick(entries: Annotations, key: string, table: OptionTable): Options {
       if (table.get(name)?.isFixed) {
         throw new ConfigError(`${where}: "${option}" can only be given where the task is registered`);
       }
-      return [name, value];
+      // A settings file gives Python's `sys.maxsize` as a bigint, and no option needs all its digits.
+      return [name, typeof value === 'bigint' ? Number(value) : value];
     }),
   );
 }

@@ -51,6 +51,8 @@ function readTask(name: string, given: unknown, table: OptionTable): PythonTask 
 
 /** Recursively converts the keys of an object to camelCase. */
 export function inCamelCase(value: unknown): unknown {
+  // A settings file gives Python's `max_retries=sys.maxsize` as a bigint, and no option needs all its digits.
+  if (typeof value === 'bigint') return Number(value);
   if (!isObjectNotArray(value) || value instanceof Date) return value;
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [camelCase(key), inCamelCase(item)]));
 }

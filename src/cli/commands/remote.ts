@@ -10,6 +10,7 @@ import { BrokerConnectionError } from '../../errors.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
+import { narrowInt } from '../../protocol/values/python-number.ts';
 import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_UNAVAILABLE, EX_USAGE } from '../base/exit-codes.ts';
 import { list, seconds } from '../base/options.ts';
@@ -211,7 +212,7 @@ const PARSERS = {
   str: (text: string): unknown => text,
   int: (text: string): unknown => {
     if (!/^[+-]?\d+$/u.test(text.trim())) throw new InvalidArgumentError('It must be a whole number.');
-    return Number(text);
+    return narrowInt(BigInt(text));
   },
   float: (text: string): unknown => {
     const value = Number(text);

@@ -30,12 +30,14 @@ const UNPRINTABLE = /[^\t\n\r -~\u0085\u00a0-\ud7ff\ue000-\ufffd\u{10000}-\u{10f
 
 /**
  * Parses a single YAML document. Returns null for empty input.
+ *
+ * @param onDuplicate - called for each key that its mapping already has. As in PyYAML, the last value is used.
  * @throws DecodeError for invalid syntax, a tag that safe_load does not support, multiple documents, or a value that is
  * too deep or too large
  */
-export function loadYaml(text: string): unknown {
+export function loadYaml(text: string, onDuplicate?: (key: string, line: number) => void): unknown {
   const unprintable = UNPRINTABLE.exec(text);
-  if (unprintable !== null) throw new DecodeError(`invalid YAML: unprintable character at ${unprintable.index}`);
+  if (unprintable !== null) throw errorAt(text, unprintable.index, 'invalid YAML: unprintable character');
   const tokens = [...new (yaml().Parser)().parse(text)];
   for (const token of tokens) checkDepth(token, 1);
   const composer = new (yaml().Composer)({
@@ -46,9 +48,25 @@ export function loadYaml(text: string): unknown {
   });
   const [document, second] = [...composer.compose(tokens, true, text.length)];
   const error = document?.errors[0];
-  if (error !== undefined) throw new DecodeError(`invalid YAML: ${error.message} at character ${error.pos[0]}`);
-  if (second !== undefined) throw new DecodeError('invalid YAML: more than one document');
-  return document?.contents ? new YamlConstructor().construct(document.contents).value : null;
+  if (error !== undefined) throw errorAt(text, error.pos[0], `invalid YAML: ${error.message}`);
+  if (second !== undefined) throw errorAt(text, second.range[0], 'invalid YAML: more than one document');
+  const builder = new YamlConstructor((key) => onDuplicate?.(key, text.slice(0, builder.offset).split('\n').length));
+  try {
+    return builder.construct(document?.contents ?? null).value;
+  } catch (cause) {
+    throw cause instanceof DecodeError ? errorAt(text, builder.offset, cause.message) : cause;
+  }
+}
+
+/** Adds the line and column to a message. It does not quote the line, which may contain a password. */
+function errorAt(text: string, offset: number, message: string): DecodeError {
+  const before = text.slice(0, offset).split('\n');
+  const column = (before.at(-1) ?? '').length + 1;
+  // The usual cause is text that begins with a special character, as in `*.mail: mails` or `format: %(message)s`.
+  const line = (text.split('\n')[before.length - 1] ?? '').replace(/"[^"]*"|'[^']*'/gu, '""');
+  const special = /(?:^|[\s:[{,-])([*&%@!|>])/u.exec(line)?.[1];
+  const advice = special === undefined ? '' : `; put what begins with ${special} in quotes`;
+  return new DecodeError(`${message} at line ${before.length}, column ${column}${advice}`);
 }
 
 /**
@@ -84,9 +102,17 @@ type Pairs = (readonly [key: string, value: unknown])[];
 class YamlConstructor {
   readonly #anchors = new Map<string, Constructed | 'open'>();
   readonly #pairs = new WeakMap<object, Pairs>();
+  readonly #onDuplicate: (key: string) => void;
+  /** The position in the text of the node that was begun last. */
+  offset = 0;
+
+  constructor(onDuplicate: (key: string) => void) {
+    this.#onDuplicate = onDuplicate;
+  }
 
   construct(node: Node | null): Constructed {
     if (node === null) return { value: null, size: 1 };
+    this.offset = node.range?.[0] ?? this.offset;
     if (yaml().isAlias(node)) {
       const target = this.#anchors.get(node.source);
       if (target === undefined) throw new DecodeError(`invalid YAML: no anchor &${node.source} before its alias`);
@@ -134,7 +160,7 @@ class YamlConstructor {
   #constructMapping(node: YAMLMap<Node, Node | null>): Constructed {
     const tag = collectionTag(node.tag, 'map', ['map', 'set']);
     const merged: Pairs = [];
-    const own: Pairs = [];
+    const own = new Map<string, unknown>();
     let size = 1;
     for (const { key, value } of node.items) {
       const isMerge = yaml().isScalar(key) && key.tag === undefined && key.type === 'PLAIN' && key.value === '<<';
@@ -147,12 +173,14 @@ class YamlConstructor {
         // a conflict. Pairs added later override earlier ones, so `#mergedPairs` returns those of `b` first.
         for (const pair of pairs) merged.push(pair);
       } else {
-        own.push([keyText(this.#constructKey(key)), item.value]);
+        const name = keyText(this.#constructKey(key));
+        if (own.has(name)) this.#onDuplicate(name);
+        own.set(name, item.value);
         size += 1;
       }
       if (size > MAX_EXPANDED_NODES) break;
     }
-    const pairs = merged.length === 0 ? own : [...merged, ...own];
+    const pairs = [...merged, ...own];
     if (tag === 'set') return { value: new Set(pairs.map(([key]) => key)), size };
     const object: Record<string, unknown> = {};
     for (const [key, value] of pairs) setOwn(object, key, value);

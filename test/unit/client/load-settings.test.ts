@@ -24,6 +24,7 @@ beforeAll(() => {
     'settings.conf': 'task_acks_late = true',
     'plain.json': '\uFEFF{ "task_acks_late": true, "resultExpires": 5 }',
     'shared.yaml': 'task_routes:\n  a: &mails {queue: mails}\n  b: {<<: *mails, priority: 3}\n',
+    'scalars.yaml': 'a: [1_000, 1:30, 1e3, n, 1234567890123456789]\n',
     'octal.yaml': 'worker_umask: 022\n',
     'plain.yaml': 'task_acks_late: true\ntask_routes:\n  feed.*: {queue: feeds}\n',
     'names.json': '{ task_acks_late: true }',
@@ -81,6 +82,7 @@ describe('the settings loader', () => {
       'shared.yaml',
       { task_routes: { a: { queue: 'mails' }, b: { queue: 'mails', priority: 3 } } },
     ],
+    ['YAML by the rules of messages', 'scalars.yaml', { a: [1000, 90, '1e3', 'n', 1234567890123456789n] }],
     ['octal numbers in YAML, as in Python', 'octal.yaml', { worker_umask: 0o22 }],
     ['UTF-16LE with a byte order mark', 'utf-16.yaml', { task_default_queue: 'grüße' }],
     ['UTF-16BE with a byte order mark', 'utf-16-be.json', { task_default_queue: 'grüße' }],
@@ -119,11 +121,14 @@ describe('the settings loader', () => {
   test.each([
     ['./nothing', 'there is no settings module "./nothing" in '],
     ['bad.json', 'bad.json: SyntaxError: line 1, column 21: expected a value'],
+    ['tabs.yaml', 'Tabs are not allowed as indentation at line 2'],
+    ['blanks.yaml', 'line 1 has a non-breaking space'],
     ['fenced.yaml', 'at line 1, column 1'],
     ['fenced.json', 'line 1, column 1: expected a value'],
     ['secret.json', 'line 3, column 17: expected a value'],
     ['commas.json', 'line 2, column 38: expected a key'],
     ['star.yaml', 'at line 2, column 11; put what begins with * in quotes'],
+    ['alias.yaml', 'at line 1, column 11; put what begins with * in quotes'],
     ['percent.yaml', 'at line 1, column 20; put what begins with % in quotes'],
     ['empty.yaml', 'empty.yaml is empty'],
     ['secret.yaml', 'Nested mappings are not allowed in compact mappings at line 2'],
@@ -155,6 +160,12 @@ describe('the settings loader', () => {
       ],
     });
   });
+});
+
+test('a duplicate YAML key causes a warning, unlike a key that overrides a merged one', () => {
+  const settings = load('twice.yaml');
+  expect(settings).toEqual({ a: { b: 3 }, c: { b: 2 } });
+  expect(sourceOf(settings)?.warnings).toEqual(['line 3: "a" is a duplicate key; this value is used']);
 });
 
 test('a duplicate key causes a warning even in a settings file that is not strict JSON', () => {

@@ -38,6 +38,19 @@ test('a dict is read as Python writes it', () => {
   expect(parseLenientJson(text)).toEqual({ a: [1], b: 'x', c: [], d: 3600, e: 30, f: [null, true, -1.5, 1000] });
 });
 
+test('an integer that a number cannot hold stays exact', () => {
+  const text =
+    '[9007199254740991, -9007199254740993, 1_234_567_890_123_456_789, 0xFFFFFFFFFFFFFFFF, 4294967297 * 4294967297, 1e22]';
+  expect(parseLenientJson(text)).toEqual([
+    9007199254740991,
+    -9007199254740993n,
+    1234567890123456789n,
+    2n ** 64n - 1n,
+    4294967297n ** 2n,
+    1e22,
+  ]);
+});
+
 test('any JSON without long integers is read as JSON.parse reads it', () => {
   const property = fc.property(fc.json({ stringUnit: 'binary' }), (text) => {
     fc.pre(!/\d{16}/u.test(text));

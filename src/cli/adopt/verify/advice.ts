@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { resolveConfig, type Config } from '../../../config/config.ts';
 import { camelCase, SETTING_NAMES, type SettingName } from '../../../config/table.ts';
 import { maskSecrets } from '../../../util/values/masked-url.ts';
+import { jsonText } from '../../../util/values/json-text.ts';
 import { spellOutNone } from '../explicit-tls.ts';
 import type { Finding } from '../python-app.ts';
 import { oneLine } from '../report.ts';
@@ -54,7 +55,7 @@ export class Advice {
     const differences = SETTING_NAMES.filter(isSuspect).flatMap((name) => {
       const [ours, theirs] = [this.#ours, this.#theirs].map((config) => config[camelCase(name) as keyof Config]);
       if (isDeepStrictEqual(sorted(ours, name), sorted(theirs, name))) return [];
-      const [here, there] = [ours, theirs].map((value) => JSON.stringify(maskSecrets(value, name)));
+      const [here, there] = [ours, theirs].map((value) => jsonText(maskSecrets(value, name)));
       return [
         here === there ? `${name}, whose password differs from Python's` : `${name} from ${here} to Python's ${there}`,
       ];
