@@ -10,9 +10,12 @@ import { Chunks } from '../canvas/maps.ts';
 import { asSignature, type SignatureLike } from '../canvas/signature.ts';
 import { PythonError } from '../protocol/exceptions.ts';
 import { forwarded } from '../protocol/forwarding.ts';
-import { createContext, type TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
+import { createContext, partsOf, type TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
+import { innerCallOf, mapItems } from '../tasks/context/request-retry.ts';
 import { progressOf, withProgress } from '../tasks/map-slices.ts';
+import { isRetry, Retry } from '../tasks/outcome/predicates.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
+import { nextArguments } from '../tasks/retry.ts';
 import { defineTask } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
 import { unlockChord } from './chord-unlock.ts';
@@ -120,8 +123,8 @@ const UNLOCK_PARAMS = ['group_id', 'callback', 'interval?', 'max_retries?', 'res
 const GROUP_PARAMS = ['tasks', 'result', 'group_id', 'partial_args', 'add_to_parent?'];
 
 /**
- * Calls a registered task directly, once per argument list, and returns the results. If the task has limits, this may
- * take several messages (tasks/map-slices.ts).
+ * Calls a registered task directly, once per argument list, and returns the results. If the task has limits or
+ * retries, this may take several messages (tasks/map-slices.ts).
  *
  * @throws NotRegisteredError
  */
@@ -134,17 +137,40 @@ async function callEach(
   const { app } = runtime;
   const definition = app.registry.get(asSignature(signature, app).task);
   const headers = map.request.headers;
-  const { done, slice } = progressOf(signature);
+  const { done, slice, retry } = progressOf(signature);
   const results = [...done];
   for (const args of calls.slice(done.length, slice === null ? undefined : Math.max(slice.end, done.length + 1))) {
-    const request = createRequest({ id: randomUUID(), task: definition.name, args, headers, calledDirectly: true });
-    results.push((await callDirectly(definition, createContext(definition, request, runtime), args, {}, true)) ?? null);
+    map.throwIfAborted();
+    const { index, ...attempt } =
+      retry?.index === results.length ? retry : { index: results.length, id: randomUUID(), args };
+    const request = createRequest({ ...attempt, task: definition.name, headers, calledDirectly: true });
+    mapItems.add(request);
+    const item = createContext(definition, request, runtime, partsOf(map).controller);
+    try {
+      results.push((await callDirectly(definition, item, request.args, request.kwargs, true)) ?? null);
+    } catch (thrown) {
+      if (!isRetry(thrown) || innerCallOf(thrown, map.request) !== request) throw thrown;
+      const { plan } = thrown;
+      const next = {
+        index,
+        id: request.id,
+        retries: plan.retries,
+        ...nextArguments(plan, request, definition.parameters),
+      };
+      throw retryOfMap(map, thrown, { task: withProgress(signature, results, null, next), it });
+    }
   }
   if (slice === null || results.length >= calls.length) return results;
   const { deliveryInfo, ignoreResult } = map.request;
   const options = { queue: slice.queue, priority: deliveryInfo.priority, ignore_result: ignoreResult, headers };
   const kwargs = { task: withProgress(signature, results, null), it };
   return map.replace(asSignature({ task: map.name, args: [], kwargs, options, immutable: true }, app));
+}
+
+/** Turns an item's retry or snooze into that of its map. Only the item's `maxRetries` applies. */
+function retryOfMap(map: TaskContext, { plan, message, exc }: Retry, kwargs: Readonly<Record<string, unknown>>): Retry {
+  const retries = map.request.retries + (plan.snooze === undefined ? 1 : 0);
+  return Object.assign(new Retry({ ...plan, retries, args: [], kwargs }, '', exc), { message });
 }
 
 function asList(value: unknown): readonly unknown[] {

@@ -213,7 +213,7 @@ export class Task<
 
   /**
    * Calls the handler directly, without a message or hooks. Useful in unit tests. Its `retry()` throws `exc`, or else a
-   * `Retry`, which repeats a calling task.
+   * `Retry`, which fails a calling task.
    */
   async run(...args: Args): Promise<Result> {
     const { definition } = this;

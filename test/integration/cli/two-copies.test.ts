@@ -127,9 +127,8 @@ describe.each(['async', 'prefork'])('with two copies in pool %s', (pool) => {
     expect(await app.broker.command('EXISTS', 'celeriac:turns:inner')).toBe(1);
   });
 
-  test('the worker warns of a retry in a direct call', async () => {
-    await run('inner_retry');
-    await logged('"retrying" has asked for a retry inside "inner_retry"');
+  test('a retry in a direct call fails its caller', async () => {
+    await expect(run('inner_retry')).rejects.toThrow('"retrying" has asked for a retry inside "inner_retry"');
   });
 
   test.each([

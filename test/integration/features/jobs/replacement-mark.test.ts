@@ -118,20 +118,6 @@ describe.each(SHAPES)('a job that replaces itself with %s', (_, shape) => {
     await noMarkIsLeft();
   });
 
-  test('sends its retry if it catches the Ignore, even if Redis refuses at first to delete the mark', async () => {
-    const proxy = await Proxy.start(url);
-    let refusals = 0;
-    proxy.fail((command) => named('DEL')(command) && command.join().includes('sent:retry:') && (refusals += 1) < 3);
-    const careless: Handler = async (task) => {
-      if (task.request.retries > 0) return did.push('retried');
-      await ignoringErrors(task.replace(shape(later)));
-      throw task.retry();
-    };
-    await start(careless, {}, { brokerUrl: proxy.url });
-    await send();
-    await happens('retried');
-  });
-
   test('sends a second replacement if it catches the Ignore of the first', async () => {
     await start(async (task) => {
       await ignoringErrors(task.replace(shape(later)));
@@ -218,19 +204,23 @@ describe('the mark suppresses no', () => {
     await Promise.all([happens('one'), happens('two')]);
   });
 
-  test('retry after a canvas was sent in part', async () => {
+  test('retry after a canvas was sent in part, even if Redis refuses at first to delete the mark', async () => {
+    const proxy = await Proxy.start(url);
+    let refusals = 0;
+    proxy.fail((command) => named('DEL')(command) && command.join().includes('sent:retry:') && (refusals += 1) < 3);
     await client.broker.command('SET', 'taken', 'no list');
     const replaces: Handler = (task) =>
       task.replace(chord([note('pack', task.request.retries ? {} : { queue: 'taken' }), note('label')], note('ship')));
-    await start(replaces, { autoretryFor: [Error] });
+    await start(replaces, { autoretryFor: [Error] }, { brokerUrl: proxy.url });
     expect(await (await send()).get()).toBe('ship');
+    expect(refusals).toBeGreaterThanOrEqual(3);
   });
 
-  test('replacement by a requeued dead letter, whose first run has caught the Ignore', async () => {
+  test('replacement by a requeued dead letter, whose first one could not be sent', async () => {
+    await client.broker.command('SET', 'taken', 'no list');
     const failsOnce: Handler = async (task) => {
       if (did.push('run') > 2) return task.replace(note('ship'));
-      await ignoringErrors(task.replace(later('ship')));
-      throw new Error('wrapped');
+      return task.replace(note('ship', { queue: 'taken' }));
     };
     await start(failsOnce, { deadLetterQueue: 'failed' });
     await send();

@@ -20,14 +20,13 @@ describe('after retry({ throw: false })', () => {
     ['returns', () => 1, 'retry', /^$/],
     ['throws Ignore', () => raise(new Ignore()), 'retry', /^$/],
     ['throws an error', () => raise(new Error('no')), 'retry', /^"Error: no" is ignored/],
-    ['catches a later snooze', (task) => Promise.allSettled([(async () => task.snooze(1))()]), 'retry', /^$/],
-    ['throws Reject', () => raise(new Reject()), 'rejected', /^"Retry in 5s" is dropped: the task has rejected/],
+    ['throws Reject', () => raise(new Reject()), 'retry', /^"Reject: reject requeue=false: null" is ignored/],
   ])('a run that %s', async (_name, then, kind, warning) => {
     const { outcome, warnings } = await run((task) => {
       task.retry({ countdown: 5, throw: false });
       return then(task);
     });
-    expect(outcome).toMatchObject(kind === 'retry' ? { kind, plan: { retries: 1, countdownSeconds: 5 } } : { kind });
+    expect(outcome).toMatchObject({ kind, plan: { retries: 1, countdownSeconds: 5 } });
     expect(warnings().join()).toMatch(warning);
   });
 
@@ -102,14 +101,36 @@ describe('a further retry after retry({ throw: false })', () => {
   });
 });
 
-test.each<[string, (task: TaskContext) => unknown, () => unknown, string]>([
-  ['retry', (task) => task.retry(), () => 1, 'success'],
-  ['snooze', (task) => task.snooze(1), () => 1, 'success'],
-  ['retry', (task) => task.retry(), () => raise(new Error('wrapped')), 'failure'],
-])('a caught %s is dropped with one warning', async (_name, ask, then, kind) => {
-  const { outcome, warnings } = await run((task) => (async () => ask(task))().catch(then));
-  expect(outcome.kind).toBe(kind);
-  expect(warnings()).toEqual([expect.stringContaining('is dropped: the task has caught it')]);
+describe.each([false, true])('with job: %s', (job) => {
+  test.each<[string, (task: TaskContext) => unknown, () => unknown, number, string[]]>([
+    ['retry happens', (task) => task.retry({ countdown: 1 }), () => 1, 1, []],
+    ['snooze happens', (task) => task.snooze(1), () => 1, 0, []],
+    [
+      'retry happens in spite of a later error',
+      (task) => task.retry({ countdown: 1 }),
+      () => raise(new Error('wrapped')),
+      1,
+      ['"Error: wrapped" is ignored, because the run has asked for a retry'],
+    ],
+  ])('a caught %s', async (_name, ask, then, retries, expected) => {
+    const { outcome, warnings } = await run((task) => (async () => ask(task))().catch(then), { job });
+    expect([outcome, warnings()]).toMatchObject([{ kind: 'retry', plan: { retries, countdownSeconds: 1 } }, expected]);
+  });
+});
+
+test('of a retry and a later snooze, both caught, the snooze happens', async () => {
+  const { outcome } = await run((task) => {
+    task.retry({ countdown: 5, throw: false });
+    return Promise.allSettled([(async () => task.snooze(1))()]);
+  });
+  expect(outcome).toMatchObject({ kind: 'retry', plan: { retries: 0, countdownSeconds: 1 } });
+});
+
+test.each([
+  [0, 'failure'],
+  [1, 'retry'],
+])("maxRetries: NaN means the task's own limit of %d", async (maxRetries, kind) => {
+  expect((await run((task) => task.retry({ maxRetries: NaN }), { maxRetries })).outcome.kind).toBe(kind);
 });
 
 test('a retry after the run has ended warns, but an automatic one does not', async () => {

@@ -4,6 +4,7 @@
  */
 import type { WaitingStep } from '../../../../protocol/waits.ts';
 import { deferred, type Deferred } from '../../../../util/async/deferred.ts';
+import { Observed } from '../../../../util/async/observed.ts';
 
 /** `source` is the part of a loop that reads its items. */
 export type ActivityKind = 'handler' | 'step' | 'loop' | 'source' | 'item' | WaitingStep['kind'];
@@ -203,21 +204,3 @@ function isIdle({ kind, isBlocked }: Activity): boolean {
 
 /** More steps than these side by side are a fan-out, in which marking all at each end would take quadratic time. */
 const MAX_RACE_SIZE = 16;
-
-/** `await` calls the method `then` of a subclass of Promise, as `Promise.all` and `catch` do. */
-class Observed<Result> extends Promise<Result> {
-  onAwaited: (() => void) | undefined;
-
-  static override get [Symbol.species](): PromiseConstructor {
-    return Promise;
-  }
-
-  // oxlint-disable-next-line unicorn/no-thenable -- it is a promise
-  override then<Value = Result, Recovered = never>(
-    onValue?: ((value: Result) => Value | PromiseLike<Value>) | null,
-    onError?: ((error: unknown) => Recovered | PromiseLike<Recovered>) | null,
-  ): Promise<Value | Recovered> {
-    this.onAwaited?.();
-    return super.then(onValue, onError);
-  }
-}

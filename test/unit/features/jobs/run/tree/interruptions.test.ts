@@ -92,10 +92,10 @@ test('a fallback step does not run after a snooze', async () => {
   expect(done).toEqual([]);
 });
 
-test('a job that catches its snooze outside all steps is snoozed, but a plain task without steps may catch it', async () => {
+test('a job or plain task that catches its snooze outside all steps is snoozed', async () => {
   const handler = (task: TaskContext) => swallow(() => task.snooze(5)).then(() => 'caught');
   await expect(newJob()(handler)).rejects.toBeInstanceOf(Retry);
-  expect(await newJob({})(handler)).toBe('caught');
+  await expect(newJob({})(handler)).rejects.toBeInstanceOf(Retry);
 });
 
 test('a handler with only lists may catch its pause', async () => {

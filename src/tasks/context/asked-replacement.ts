@@ -1,0 +1,43 @@
+/** Tracks the calls of `task.replace`, so that a run ends with its replacement even if the handler drops the promise or its Ignore. */
+import { Observed } from '../../util/async/observed.ts';
+import { describeReason, isIgnore, isRetry } from '../outcome/predicates.ts';
+import type { TaskLogger } from '../outcome/task-logger.ts';
+
+/** A property of the run's context, because a WeakMap lookup for every run would slow the hot path. */
+const ASKED = Symbol.for('celeriac.askedReplacements');
+
+interface Run {
+  readonly logger: TaskLogger;
+  [ASKED]?: { readonly replacing: Promise<never>; readonly shown: { readonly isAwaited: boolean } }[];
+}
+
+/**
+ * Records a call of `task.replace`, and returns the promise for the handler.
+ * @param replacing - rejects with Ignore once the replacement is sent
+ */
+export function noteReplacement(run: Run, replacing: Promise<never>): Promise<never> {
+  const shown = new Observed<never>((_, reject) => void replacing.catch(reject));
+  shown.markHandled();
+  (run[ASKED] ??= []).push({ replacing, shown });
+  return shown;
+}
+
+/**
+ * Returns undefined if the run has not called `task.replace`. Otherwise waits for those calls, and resolves to the Ignore
+ * of a replacement that was sent, or else to a refusal that the handler has not seen, or else to undefined.
+ *
+ * @param thrown - what the handler has thrown, if anything
+ */
+export function replacementEnd(run: Run, thrown?: unknown): Promise<unknown> | undefined {
+  const asked = run[ASKED];
+  if (asked === undefined) return undefined;
+  return Promise.all(asked.map(({ replacing }) => replacing.catch((reason: unknown) => reason))).then((reasons) => {
+    const sent = reasons.findLast(isIgnore);
+    if (sent === undefined) return reasons.find((_, at) => asked[at]?.shown.isAwaited === false);
+    if (thrown instanceof Error && !isIgnore(thrown) && !isRetry(thrown))
+      run.logger.warn(`"${describeReason(thrown)}" is ignored, because the task has replaced itself`, {
+        error: thrown,
+      });
+    return sent;
+  });
+}
