@@ -35,13 +35,9 @@ const KINDS: Record<string, readonly (typeof REPORTS)[number][]> = {
   steps: REPORTS,
 };
 
-/** The kinds that save their own position. If they also report progress, they run with and without `checkpointOnProgress: false`. */
-const OWN_POSITION = ['save', 'save a number', 'save with a parameter', 'pausePoint', 'ResumableTask'];
-
 export interface Plan {
   readonly name: string;
   readonly kind: string;
-  readonly hasOption?: true;
   readonly reports: (typeof REPORTS)[number];
   /** The interruption of the first and second run, and the row before which it happens. */
   readonly stops: readonly (readonly [stop: (typeof STOPS)[number], row: number])[];
@@ -63,13 +59,7 @@ export const PLANS: readonly Plan[] = Object.entries(KINDS).flatMap(([kind, time
   ),
 );
 
-export const PLANS_WITH_OPTION: readonly Plan[] = PLANS.filter(
-  ({ kind, reports }) => OWN_POSITION.includes(kind) && reports !== 'never',
-).map((plan) => ({ ...plan, name: `${plan.name}; with the option`, hasOption: true }));
-
-const taskOf = ({ kind, hasOption }: Plan): string => (hasOption ? `${kind}, with the option` : kind);
-
-/** Matches the warning of a task whose handler and progress both save, if it lacks the option. */
+/** Matches the warning of 1.4.6 for a task whose handler and progress both save. */
 const TWO_WRITERS =
   /Task (?:save|save a number|save with a parameter|pausePoint): both its handler and task\.progress/u;
 
@@ -82,11 +72,6 @@ function expectedRows({ kind, stops }: Plan): string {
     if (kind === 'pausePoint' ? stop === 'pause' : !isCheck) saved = end;
   }
   return rows;
-}
-
-/** Returns true if the run fails before anything is saved, so that the job cannot be resumed. */
-function mustRestart({ kind, hasOption, stops }: Plan, run: number): boolean {
-  return hasOption === true && kind === 'pausePoint' && stops[run]?.[0] === 'failure' && stops[0]?.[0] !== 'pause';
 }
 
 interface Setup {
@@ -104,16 +89,15 @@ export async function expectPositionsKept(broker: string, plans: readonly Plan[]
   const { releasedRuns = [], args = ['-c', String(plans.length)], resume = resumeAll } = setup;
   const count = async (...command: [string, ...string[]]) => Number(await app.broker.command(...command));
   const keys = new BrokerKeys();
-  const env = { WITH_OPTION: String(plans.some(({ hasOption }) => hasOption)) };
   const jobs: { plan: Plan; id: string }[] = [];
-  for (const plan of plans) jobs.push({ plan, id: await manager.createJob(taskOf(plan), { kwargs: { plan } }) });
+  for (const plan of plans) jobs.push({ plan, id: await manager.createJob(plan.kind, { kwargs: { plan } }) });
   expect(jobs.length).toBeGreaterThan(0);
 
   for (const run of [0, 1, 2]) {
     const code = releasedRuns.includes(run) ? await releasedApp(MODULE) : { app: MODULE };
     // A retry goes to a queue that only the later workers consume.
     const queues = ['celery', 'after-run-1', 'after-run-2'].slice(0, run + 1).join(',');
-    const worker = await startWorker({ broker }, { ...code, args: [...args, '-Q', queues], env });
+    const worker = await startWorker({ broker }, { ...code, args: [...args, '-Q', queues] });
     const stoppedBy = (...stops: string[]) => jobs.filter(({ plan }) => stops.includes(plan.stops[run]?.[0] ?? ''));
     await until(
       `run ${run + 1} of each job has begun`,
@@ -132,10 +116,8 @@ export async function expectPositionsKept(broker: string, plans: readonly Plan[]
     expect(usageWarnings(worker.output()).filter((line) => !TWO_WRITERS.test(line))).toEqual([]);
     await endLeases(app.broker);
     const stopped = stoppedBy('pause', 'failure');
-    const resumable = stopped.filter(({ plan }) => !mustRestart(plan, run));
-    const ids = await resume(resumable.map((job) => job.id));
-    for (const [index, job] of resumable.entries()) job.id = ids[index] as string;
-    for (const job of stopped) if (mustRestart(job.plan, run)) job.id = await manager.restartJob(job.id);
+    const ids = await resume(stopped.map((job) => job.id));
+    for (const [index, job] of stopped.entries()) job.id = ids[index] as string;
   }
 
   const outcomes = jobs.map(async ({ plan, id }) => {

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-const WARNING = /Task .*Further occurrences are not logged|a retry has changed the arguments|Celery's own headers/u;
+const WARNING = /Task .*Further occurrences are not logged|Celery's own headers/u;
 
 export function usageWarnings(log: string): string[] {
   return log.split('\n').filter((line) => WARNING.test(line));

@@ -15,7 +15,6 @@ interface Props {
 
 export const isActive = ({ status }: Job): boolean => ['pending', 'scheduled', 'running'].includes(status);
 
-/** The manager also refuses a failed job that has saved nothing, which a list does not show. */
 export const canResume = ({ status, resumed_as, restarted_as }: Job): boolean =>
   status === 'paused' || (status === 'failed' && resumed_as === null && restarted_as === null);
 
@@ -66,7 +65,7 @@ export function JobActions({ jobs, on, hasSavedNothing = false }: Props & { read
   return (
     <>
       {recipient ? <SendValue job={recipient} /> : pause}
-      {jobs.every(canResume) && !hasSavedNothing && <Resume jobs={jobs} on={on} />}
+      {jobs.every(canResume) && <Resume jobs={jobs} on={on} />}
       <Menu on={on}>
         {recipient && pause}
         {jobs.every((job) => !isActive(job) && job.status !== 'resumed') && (

@@ -97,7 +97,7 @@ function Explanation({ job, hasSavedNothing }: { job: Job; hasSavedNothing: bool
   const { status, steps, resumed_as, restarted_as, pause_requested, eta, error } = job;
   const wait = waitText(job);
   const advice = hasSavedNothing
-    ? 'It has saved no steps and no checkpoint, so it can only be restarted.'
+    ? 'It has saved no steps and no checkpoint, so a resume starts it from the top.'
     : steps.length > 0 && 'Resume it to keep its finished steps. A restart repeats them.';
   // The innermost step with the job's error has started last. Other failed steps may have been caught.
   const failed = error && steps.findLast((step) => hasError(step, error));

@@ -23,6 +23,8 @@ export interface RetryPlan {
   readonly kwargs: Readonly<Record<string, unknown>> | null;
   /** Send options that override those of the current message. */
   readonly options: RetryMessageOptions;
+  /** Set if the task has said what becomes of its checkpoint and steps. */
+  readonly checkpoint?: 'keep' | 'clear';
   /** Set if the task has called `task.snooze()`. */
   readonly snooze?: SnoozeOptions;
   /** Set if the snooze is a suspension, because the run had only waits left. @internal */

@@ -254,9 +254,9 @@ test('a resume withdraws a pause request that a Python worker has not seen yet',
   expect(await manager.getJob('in-python')).toMatchObject({ status: 'running', isPauseRequested: false });
 });
 
-test('resuming a failed job without a checkpoint is rejected with that reason', async () => {
+test('resuming a failed job whose message is not stored is rejected with that reason', async () => {
   await port.command('SET', store.keys.meta('no-checkpoint'), '{"task_name": "t.add", "status": "failed"}');
-  await expect(manager.resumeJob('no-checkpoint')).rejects.toThrow('it has saved no checkpoint');
+  await expect(manager.resumeJob('no-checkpoint')).rejects.toThrow('its message is not known');
 });
 
 test('a resumed job gets the status of its new job even if the result of that job has expired', async () => {

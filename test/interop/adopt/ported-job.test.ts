@@ -162,7 +162,7 @@ test('a skeleton that can get a checkpoint names checkpointOnProgress in one com
   const mentions = TASKS.flatMap((name) =>
     (project.read(`moved/${name}.ts`).match(/.*checkpointOnProgress.*/gu) ?? []).map((line) => [name, line]),
   );
-  const comment = expect.stringMatching(/^ *\/\/.* the start of new work/u);
+  const comment = expect.stringMatching(/^ *\/\/.* continues from its progress/u);
   expect(mentions).toEqual(['rows', 'loose', 'starred', 'declared', 'retried'].map((name) => [name, comment]));
 });
 

@@ -72,19 +72,18 @@ test('saveProgressCheckpoint saves at once, even inside a step and after a check
   expect(result).toEqual({ current: 1, total: 1000, cursor: 'a', timestamp: expect.any(String) });
 });
 
-test("saveProgressCheckpoint neither makes a list skip items, nor overwrites the list's checkpoint", async () => {
+test('a ResumableTask cannot save its progress beside a list, unless that is in a step', async () => {
   const done: string[] = [];
   class Phases extends ResumableTask {
-    async run() {
+    async run(isInStep: boolean) {
       await this.saveProgressCheckpoint(2, 5);
-      await this.task.processWithCheckpoints(['a', 'b', 'c'], (item) => void done.push(item), { every: 1 });
-      await this.saveProgressCheckpoint(3, 5);
-      throw new Error('the next phase fails');
+      const list = () => this.task.processWithCheckpoints(['a', 'b', 'c'], (item) => void done.push(item));
+      await (isInStep ? this.task.step('list', list) : list());
     }
   }
   const task = app().task('phases', new Phases());
-  const { checkpoint } = await runTask(task);
-  expect(done).toEqual(['a', 'b', 'c']);
-  await runTask(task, { checkpoint });
+  expect(String((await runTask(task, { args: [false] })).error)).toMatch(/saveProgressCheckpoint.*into a step/u);
+  expect(done).toEqual([]);
+  expect((await runTask(task, { args: [true] })).checkpoint).toMatchObject({ current: 2 });
   expect(done).toEqual(['a', 'b', 'c']);
 });

@@ -67,11 +67,10 @@ describe('a task with steps', () => {
     },
   );
 
-  test('keeps its steps in a retry with other arguments, and warns of the first', async () => {
+  test('keeps its steps in a retry with other arguments that says so', async () => {
     await go('next');
     const result = await app.sendTask('load.plain', { args: [{ file: 'first' }, 'next'] });
     expect(await result.get()).toBe('read first');
-    await until('the warning', () => worker.output().includes('step "read" returns its stored result'));
     await isCleared(result.id);
   });
 

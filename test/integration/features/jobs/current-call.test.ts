@@ -180,5 +180,5 @@ test.each(['bill', 'bill.first'])("other arguments of Python's resume of %s take
 test('a resume is refused if the steps of the current call have expired', async () => {
   const id = await failedJob('bill', 'in a step');
   await app.broker.command('DEL', keys.checkpoint(id), keys.results(id));
-  await expect(manager.resumeJob(id)).rejects.toThrow('it has saved no checkpoint');
+  await expect(manager.resumeJob(id)).rejects.toThrow('its checkpoint or steps have expired');
 });

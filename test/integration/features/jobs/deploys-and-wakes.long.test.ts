@@ -323,7 +323,7 @@ describe('a job that replaces itself', () => {
   ])('with another job does not pass on the version of %s', async (_, work) => {
     const handler: Handler = async (task, from) => {
       if (from === 0) await work(task);
-      return task.replace(signature('other'));
+      return task.replace(signature('other'), { checkpoint: 'keep' });
     };
     await deploy(handler, { version: 2 });
     expect(await resultOf(await manager.createJob('job'))).toBe('other');

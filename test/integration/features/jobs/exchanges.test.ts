@@ -79,9 +79,12 @@ test('a job that is sent as a task is registered, started, marked as succeeding 
 
 test.each([
   ['no pause flag needs no further call', '0', []],
-  ['its pause flag reads whether it is cancelled', '1', ['GET']],
+  ['its pause flag, and has finished, reads whether it is cancelled', '1', ['progress', 'GET']],
 ])('a job that returns after it has seen %s', async (_what, flag, further) => {
-  await start((task) => redis.command('SET', keys.pause(ID), flag).then(() => task.job.isPauseAsked()));
+  await start(async (task) => {
+    await redis.command('SET', keys.pause(ID), flag);
+    if (await task.job.isPauseAsked()) await task.checkpoint.clear();
+  });
   await send();
   await reaches('completed');
   expect(sent).toEqual(['job-register', 'job-start', 'MGET', ...further, 'job-set-run-fields', 'job-end']);

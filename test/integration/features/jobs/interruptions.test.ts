@@ -1,7 +1,7 @@
 /** Each documented kind of resumable job keeps its position through any two of a pause, a retry, a failure and a kill. */
 import { test } from '@jest/globals';
 import { useRedis } from '../../../support/fixture.ts';
-import { expectPositionsKept, PLANS, PLANS_WITH_OPTION } from '../../../support/interruptions.ts';
+import { expectPositionsKept, PLANS } from '../../../support/interruptions.ts';
 import { testWithRelease } from '../../../support/released.ts';
 
 const server = useRedis();
@@ -11,7 +11,7 @@ test.each(['never', 'at the start', 'at each row'])(
   (time) =>
     expectPositionsKept(
       server.freshDb(),
-      [...PLANS, ...PLANS_WITH_OPTION].filter(({ reports }) => reports === time),
+      PLANS.filter(({ reports }) => reports === time),
     ),
   240_000,
 );

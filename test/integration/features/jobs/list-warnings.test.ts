@@ -36,7 +36,7 @@ describe.each(['pause', 'failure'] as const)('with a %s before row 2', (stop) =>
 
   async function play(handler: (task: TaskContext) => Promise<unknown>): Promise<unknown> {
     const { app, jobs, reaches, start } = shop;
-    const job = app.task(randomUUID(), { bind: true, job: true, checkpointOnProgress: false }, handler);
+    const job = app.task(randomUUID(), { bind: true, job: true }, handler);
     await start();
     const id = await jobs.createJob(job.name);
     await reaches(id, 'paused', 'failed');
@@ -115,15 +115,11 @@ describe.each(['pause', 'failure'] as const)('with a %s before row 2', (stop) =>
       }
     }
 
-    test('causes a warning before any interruption', async () => {
-      let early: string[] = [];
-      await play((task) =>
-        eachFile(task, (file) => {
-          if (!hasStopped) early = shop.warnings();
-          return sendFile(task, file);
-        }),
+    test('fails the job before it skips a row', async () => {
+      await expect(play((task) => eachFile(task, (file) => sendFile(task, file)))).rejects.toThrow(
+        'Put each list and cursor into a step',
       );
-      expect(early).toEqual([expect.stringContaining('beside a list or cursor that is not in a step')]);
+      expect(sent).toEqual([0, 1]);
     });
 
     test('loses nothing if each file has a step', async () => {
@@ -143,18 +139,7 @@ describe.each(['pause', 'failure'] as const)('with a %s before row 2', (stop) =>
 });
 
 describe('a job that a Python manager resumes', () => {
-  test.each([
-    [{ current: 10, total: 100, timestamp: '2027-01-02T08:00:00.123456' }, []],
-    [{ current: 10, total: 100 }, []],
-    [{ next: 10 }, [expect.stringContaining('both its handler and task.progress()')]],
-  ])('at %j is told that its handler saves only if that is no progress', async (data, warnings) => {
-    const { name } = shop.app.task(randomUUID(), { bind: true, job: true }, (task) => task.progress(50, 100));
-    await shop.start();
-    await resultOf(shop.app.sendTask(name, { kwargs: { resume_from_checkpoint: data, _job_metadata: {} } }));
-    expect(shop.warnings()).toEqual(warnings);
-  });
-
-  test('without its arguments is not told that a wait or a plain retry has changed them', async () => {
+  test('without its arguments keeps its steps through a wait and a plain retry', async () => {
     const { app, jobs, reaches } = shop;
     app.task('poll', { bind: true, job: true }, async (task, version: number) => {
       await task.step('upload', () => jobs.pauseJob(task.request.id));

@@ -23,16 +23,16 @@ const terminate = (id: string, signal = 'SIGTERM') => revoke(id, { terminate: tr
 
 async function finalState(id: string): Promise<string> {
   const result = shop.app.asyncResult(id);
-  await until(`task ${id} has ended`, () => result.ready());
+  await until(`task ${id} has ended`, async () => (await result.ready()) || (await result.state()) === 'PAUSED');
   return result.state();
 }
 
 describe.each(['async', 'prefork'])('in pool %s', (pool) => {
-  const HANDLERS = ['throws', 'catches', 'leaves', 'skips'];
+  const HANDLERS = ['throws', 'catches', 'leaves', 'skips', 'swallows'];
   const app = join(import.meta.dirname, '../../../fixtures/apps/stops.mjs');
   let broker: string;
   let worker: RunningWorker;
-  const start = async () => void (worker = await startWorker({ broker }, { app, args: ['-P', pool, '-c', '4'] }));
+  const start = async () => void (worker = await startWorker({ broker }, { app, args: ['-P', pool, '-c', '5'] }));
   beforeAll(async () => {
     broker = server.freshDb();
     shop = openShop(broker);
@@ -48,37 +48,40 @@ describe.each(['async', 'prefork'])('in pool %s', (pool) => {
   };
 
   test.each<[keyof typeof STOPS, string[], number]>([
-    ['a cancel', ['REVOKED', 'REVOKED', 'REVOKED', 'REVOKED'], 3],
-    ['a terminate', ['REVOKED', 'REVOKED', 'REVOKED', 'REVOKED'], 3],
-    ['SIGUSR1', ['REVOKED', 'SUCCESS', 'SUCCESS', 'REVOKED'], 3],
-    ['the soft limit', ['FAILURE', 'SUCCESS', 'SUCCESS', 'FAILURE'], 3],
+    ['a cancel', ['REVOKED', 'REVOKED', 'REVOKED', 'REVOKED', 'REVOKED'], 3],
+    ['a terminate', ['REVOKED', 'REVOKED', 'REVOKED', 'REVOKED', 'REVOKED'], 3],
+    ['SIGUSR1', ['REVOKED', 'SUCCESS', 'SUCCESS', 'REVOKED', 'SUCCESS'], 3],
+    ['the soft limit', ['FAILURE', 'SUCCESS', 'SUCCESS', 'FAILURE', 'FAILURE'], 3],
     // This is last, since it ends the shared worker.
-    ['a cold shutdown', ['SUCCESS', 'SUCCESS', 'SUCCESS', 'SUCCESS'], 6],
-  ])('after %s, handlers that throw, catch all, leave or skip end as %j, at row %i', async (stop, states, end) => {
-    const stopped = worker;
-    const options = stop === 'the soft limit' ? { softTimeLimit: 4 } : {};
-    const chains = await Promise.all(
-      HANDLERS.map((name) => chain(shop.app.signature(name, options), shop.app.signature('publish')).applyAsync()),
-    );
-    const ids = chains.map(({ parent }) => parent?.id as string);
-    for (const id of ids) await until(`job ${id} waits`, () => redis('SISMEMBER', 'waiting', id));
-    await STOPS[stop](ids);
+    ['a cold shutdown', ['SUCCESS', 'SUCCESS', 'SUCCESS', 'SUCCESS', 'SUCCESS'], 6],
+  ])(
+    'after %s, handlers that throw, catch all, leave, skip or swallow end as %j, at row %i',
+    async (stop, states, end) => {
+      const stopped = worker;
+      const options = stop === 'the soft limit' ? { softTimeLimit: 4 } : {};
+      const chains = await Promise.all(
+        HANDLERS.map((name) => chain(shop.app.signature(name, options), shop.app.signature('publish')).applyAsync()),
+      );
+      const ids = chains.map(({ parent }) => parent?.id as string);
+      for (const id of ids) await until(`job ${id} waits`, () => redis('SISMEMBER', 'waiting', id));
+      await STOPS[stop](ids);
 
-    for (const { id } of chains) await finalState(id);
-    const ends = ids.map(async (id) => ({
-      state: await finalState(id),
-      hasNextRun: (await redis('SISMEMBER', 'published', id)) === 1,
-      rows: ((await redis('LRANGE', `rows:${id}`, 0, -1)) as string[]).map(Number),
-    }));
-    expect(await Promise.all(ends)).toEqual(
-      states.map((state, index) => ({
-        state,
-        hasNextRun: state === 'SUCCESS',
-        rows: [...Array(end).keys()].filter((row) => row !== 1 || HANDLERS[index] !== 'skips'),
-      })),
-    );
-    expect(usageWarnings(stopped.output())).toEqual([]);
-  });
+      for (const { id } of chains) await finalState(id);
+      const ends = ids.map(async (id) => ({
+        state: await finalState(id),
+        hasNextRun: (await redis('SISMEMBER', 'published', id)) === 1,
+        rows: ((await redis('LRANGE', `rows:${id}`, 0, -1)) as string[]).map(Number),
+      }));
+      expect(await Promise.all(ends)).toEqual(
+        states.map((state, index) => ({
+          state,
+          hasNextRun: state === 'SUCCESS',
+          rows: [...Array(end).keys()].filter((row) => row !== 1 || HANDLERS[index] !== 'skips'),
+        })),
+      );
+      expect(usageWarnings(stopped.output())).toEqual([]);
+    },
+  );
 });
 
 describe('a handler that returns', () => {
@@ -134,16 +137,16 @@ describe('a handler that returns', () => {
     test.each([
       // That is a cancel whose terminate has not arrived yet.
       ['a cancel', 'REVOKED', async (id: string) => (await shop.jobs.parts()).store.cancel(id)],
-      ['a pause', 'SUCCESS', (id: string) => redis('SET', keys.pause(id), '1')],
+      ['a pause', 'PAUSED', (id: string) => redis('SET', keys.pause(id), '1')],
     ])('ends after %s as %s', async (_stop, state, stop) => {
       expect(await run((task) => stop(task.request.id).then(() => react(task)), { job: true })).toBe(state);
     });
   });
 
   test.each([
-    [1, []],
-    [3, [expect.stringContaining('if (error instanceof Pause || task.signal.aborted) throw error')]],
-  ])('after it has caught its stop at %i pause points is warned only of a second one', async (count, warnings) => {
+    [1, 'SUCCESS'],
+    [2, 'FAILURE'],
+  ])('after it has caught its soft limit at %i pause points ends as %s', async (count, state) => {
     const handler = async (task: TaskContext) => {
       await until('the soft limit', () => task.signal.aborted);
       for (let row = 0; row < count; row += 1)
@@ -151,7 +154,6 @@ describe('a handler that returns', () => {
           if (error instanceof Pause) throw error;
         });
     };
-    expect(await run(handler, { job: true, softTimeLimit: 0.01 })).toBe('SUCCESS');
-    expect(shop.warnings()).toEqual(warnings);
+    expect(await run(handler, { job: true, softTimeLimit: 0.01 })).toBe(state);
   });
 });

@@ -148,9 +148,11 @@ test('with pauseOnProgress, a job pauses when it reports progress', async () => 
       }
       return count;
     });
-  const paused = await runTask(loop({ pauseOnProgress: true }), { args: [5] });
+  const paused = await runTask(loop({ pauseOnProgress: true, checkpointOnProgress: true }), { args: [5] });
   expect(paused.outcome).toMatchObject({ kind: 'paused', progress: { current: 3, total: 5 } });
   expect(paused.checkpoint).toMatchObject({ current: 3, total: 5, row: 3 });
+  const unsaved = await runTask(loop({ pauseOnProgress: true }), { args: [5] });
+  expect([unsaved.outcome.kind, unsaved.checkpoint]).toEqual(['paused', null]);
   expect((await runTask(loop({}), { args: [5] })).result).toBe(5);
 });
 

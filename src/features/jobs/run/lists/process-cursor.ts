@@ -86,7 +86,6 @@ export async function processCursor<Item, Cursor, State>(
   const state = options.state === undefined ? null : new SharedState<State>(options.state, saved.state);
   let { cursor, processed = 0, duplicate = null, changed_type: changedType = null } = saved;
   if (duplicate !== null) throw duplicateError(duplicate);
-  if (processed > 0) await ports.onSkip?.();
   /** The cursors of the finished items behind an unfinished one, by index. */
   const ahead = new Map<number, string>();
   /** The same from earlier runs, until this run has read those items. */

@@ -20,8 +20,6 @@ export interface StepRunnerPorts {
   readonly task: TaskContext;
   readonly journal: Journal;
   readonly pausePoint: () => Promise<void>;
-  /** Called before a step returns its stored result. */
-  readonly onReplay: (name: string) => Promise<void>;
 }
 
 export interface StepStart extends StepPlace {
@@ -49,7 +47,7 @@ export class StepRunner {
 
   /** Returns the step's encoded result. */
   async resultOf(start: StepStart): Promise<string> {
-    const { task, journal, onReplay, children, failures, replays } = this.#parts;
+    const { task, journal, children, failures, replays } = this.#parts;
     const { name, work, parent } = start;
     // It is read before any await, so that steps that start together all run.
     const obstacle = start.obstacle();
@@ -63,7 +61,7 @@ export class StepRunner {
     if (failure !== undefined || stored !== undefined) {
       await replays.replay(name, failure?.place ?? journal.placeOf(name), parent.nearest('item')?.path);
       failures.noteReplay();
-      if (failure === undefined) return onReplay(name).then(() => stored as string);
+      if (failure === undefined) return stored as string;
       parent.noteFailedStep(name);
       // A deploy has added the default since, or a test has supplied the timeout.
       if (work.kind === 'value' && work.fallback !== undefined && failure.error instanceof TimeoutError)

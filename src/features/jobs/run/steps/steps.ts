@@ -4,9 +4,10 @@
  * progress of another.
  */
 import { warnOnce } from '../../../../log/warn-once.ts';
+import { partsOf } from '../../../../tasks/context/context.ts';
 import { cutReason, untilCut } from '../../../../tasks/context/cut.ts';
 import { isInHook, isLate } from '../../../../tasks/context/write-guard.ts';
-import { describeReason, isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
+import { describeReason, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
 import type { Activity } from '../tree/activity.ts';
 import { Block, isSoftLimit } from '../tree/block.ts';
 import type { LoopPlace, LoopStore } from '../lists/item-loop.ts';
@@ -61,7 +62,8 @@ export class Steps {
     this.#runner = new StepRunner(ports, waits);
     this.#root = new Block(
       {
-        signal: task.signal,
+        // Reading `task.signal` would count as the handler's use of it (../run-stop.ts).
+        signal: partsOf(task).controller.signal,
         onEarlyReturn: (step) => this.#warnOfReturn(step),
         onRepeat: ({ kind, path }) =>
           warnOnce(
@@ -84,11 +86,6 @@ export class Steps {
   /** True if the caller is inside a step or an item. */
   get isNested(): boolean {
     return this.#root.caller.block !== this.#root;
-  }
-
-  /** True if a list uses the checkpoint. */
-  get hasList(): boolean {
-    return this.#root.loops.list.length > 0;
   }
 
   /** Records a pause, snooze or retry in the caller's block. */
@@ -245,17 +242,14 @@ export class Steps {
 
   /**
    * Returns the interruption that keeps a block from finishing. The handler itself may catch its
-   * soft time limit, its pause if it has only lists, and its retry if it is a plain task without steps.
+   * soft time limit (../run-stop.ts), and its retry if it is a plain task without steps.
    */
   #interruptionOf(block: Block): unknown {
-    const { interruption, loops } = block;
+    const { interruption } = block;
     if (block !== this.#root) return interruption;
     if (isInHook(this.#ports.task)) return undefined;
-    const hasOnlyLists = this.#starts.size === 0 && loops.cursor.length === 0 && loops.list.length > 0;
     const isPlainRetry = isRetry(interruption) && !this.#isUsed && !this.#ports.task.job.isJob;
-    return isSoftLimit(interruption) || (isPause(interruption) && hasOnlyLists) || isPlainRetry
-      ? undefined
-      : interruption;
+    return isSoftLimit(interruption) || isPlainRetry ? undefined : interruption;
   }
 
   #hasEnded(block: Block): boolean {

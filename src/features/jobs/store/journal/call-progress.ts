@@ -52,6 +52,10 @@ export class Progress {
     return (await this.#apply({ kind: 'read', withFields: false })).checkpoint;
   }
 
+  readAll(): Promise<StoredProgress> {
+    return this.#apply({ kind: 'read', withFields: true });
+  }
+
   /** Reads all fields, and checks for a pause request. */
   read(): Promise<StoredProgress> {
     return this.#apply({ kind: 'read', withFields: true }, { flags: this.#pauseFlags });
@@ -96,7 +100,7 @@ export class Progress {
    * @param isOtherTask - true to pass it on without the version, which says nothing about that task's code
    */
   async handOver(isOtherTask = false): Promise<void> {
-    const { checkpoint, fields } = await this.#apply({ kind: 'read', withFields: true });
+    const { checkpoint, fields } = await this.readAll();
     if (STEP_COUNT in fields) return this.clear();
     if (checkpoint === null) return;
     const drop = isOtherTask

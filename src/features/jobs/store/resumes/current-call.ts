@@ -1,7 +1,7 @@
 /**
  * The call that a job is in. Whatever continues a job takes its message from here, and only the restart of a job that
  * was never paused takes the first call.
- * The two differ once the job has replaced itself: each start of a replacement stores its message (lua/job-start.lua), and a
+ * The two differ once the job has replaced itself, or a retry has changed its arguments: each start of either stores its message (lua/job-start.lua), and a
  * pause stores the call at which the job has stopped.
  */
 import { isCallOfKey } from '../format/carrier.ts';
@@ -28,15 +28,14 @@ export function currentCallIfValid(store: JobStore, id: string): Promise<Message
 }
 
 /**
- * Returns true if a failed job without steps can go on all the same, because it is at the start of a replacement. A call that
- * has ended by `task.replace` must not run again, unless the journal names its replacement, which it then only sends.
+ * Returns true if a failed job has nothing stored because that is gone, so that a resume would repeat finished work. It is also
+ * gone after `task.replace`, unless the journal names the replacement, which the resumed job then only sends.
  */
-export async function isAtReplacement(store: JobStore, id: string): Promise<boolean> {
+export async function hasLostProgress(store: JobStore, id: string): Promise<boolean> {
   const [note = null] = await readFields(store, id, [NOTE_PREFIXES.replacement + OF_RUN]);
-  if (note !== null) return true;
+  if (note !== null) return false;
   const [isIgnored, hadProgress] = await fieldsOf(store, id, FIELD.isIgnored, FIELD.hadProgress);
-  if (isIgnored !== null || (hadProgress === '1' && !(await store.hasProgress(id)))) return false;
-  return someOfSeries(store, id, FIELD.replacement, (message) => message !== null);
+  return isIgnored !== null || (hadProgress === '1' && !(await store.hasProgress(id)));
 }
 
 /** Returns true if the job, or one that it has resumed, began with this call. */

@@ -125,3 +125,9 @@ export function withCheckpoint(
     CHECKPOINT_KEYWORDS[0];
   return { ...kwargs, [keyword]: checkpoint };
 }
+
+export function withoutCheckpoint(kwargs: Kwargs): Record<string, unknown> {
+  const kept: Record<string, unknown> = { ...kwargs };
+  for (const name of CHECKPOINT_KEYWORDS) delete kept[name];
+  return kept;
+}

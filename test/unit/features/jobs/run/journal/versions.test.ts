@@ -12,7 +12,7 @@ test.each<[string, (task: TaskContext) => Promise<unknown>]>([
   ['a list', (task) => task.processWithCheckpoints([1, 2], (n) => n < 2 || fail())],
   ['a cursor', (task) => task.processWithCursor(upTo(1), () => 1)],
   ['a checkpoint', (task) => task.checkpoint.save({ next: 1 })],
-  ['progress', (task) => task.progress(10, 10)],
+  ['progress', (task) => task.job.saveProgressNow(10, 10, {})],
   ['only the question', startVersion],
 ])('a job that has stored %s keeps its version through two deploys', async (_, handler) => {
   for (const version of [undefined, 2]) {

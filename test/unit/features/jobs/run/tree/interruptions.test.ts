@@ -98,12 +98,12 @@ test('a job or plain task that catches its snooze outside all steps is snoozed',
   await expect(newJob({})(handler)).rejects.toBeInstanceOf(Retry);
 });
 
-test('a handler with only lists may catch its pause', async () => {
+test('a handler that catches the pause of its list is paused all the same', async () => {
   const run = newJob();
   const caught = run((task) =>
     askToPause(task).then(() => task.processWithCheckpoints([1], fail).catch(() => 'paused')),
   );
-  expect(await caught).toBe('paused');
+  await expect(caught).rejects.toBeInstanceOf(Pause);
 });
 
 describe('the soft time limit', () => {

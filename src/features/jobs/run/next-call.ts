@@ -1,0 +1,114 @@
+/**
+ * Ties a position to its arguments. A retry or replacement for the next page would otherwise skip the rows that were finished on
+ * this one. But one with a new token must keep its steps, so only the handler can say which is meant.
+ */
+import type { StoredProgress } from '../../../backend/progress.ts';
+import { IllegalStateError } from '../../../errors.ts';
+import { warnOnce } from '../../../log/warn-once.ts';
+import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
+import { partsOf, type TaskContext } from '../../../tasks/context/context.ts';
+import { isIgnore, isPause, isRetry, isSuspension, type RetryPlan } from '../../../tasks/outcome/predicates.ts';
+import { withoutAutoretry } from '../../../tasks/retry.ts';
+import { checkpointOfRun, isEmptyCheckpoint } from '../store/format/checkpoint-format.ts';
+import { LOOP_PREFIX, NOTE_PREFIXES, RESULT_PREFIX, STEP_COUNT } from '../store/format/journal-fields.ts';
+import type { Progress } from '../store/journal/call-progress.ts';
+import type { RunCheckpoint } from './run-checkpoint.ts';
+import type { RunStop } from './run-stop.ts';
+import { StartArguments } from './start-arguments.ts';
+
+const RETRY_REFUSED =
+  "the retry changes the arguments, but would inherit the saved position or steps, and so could skip work. Add checkpoint: 'keep' to go on from there, or checkpoint: 'clear' to start anew";
+const REPLACEMENT_REFUSED =
+  "the replacement has another task or other arguments, but would inherit the saved position, and so could skip work. Call replace(signature, { checkpoint: 'keep' }) to go on from there, or with checkpoint: 'clear' to start anew";
+const RESTORED =
+  'it has changed its arguments, but a snooze or an automatic retry gets those that its position or steps belong to. To pass on a change, call task.retry() with the option checkpoint';
+
+/** The fields of a finished step, a loop and an open wait. */
+const WORK_PREFIXES = [RESULT_PREFIX, LOOP_PREFIX, NOTE_PREFIXES.wait];
+
+export interface NextCallPorts {
+  readonly checkpoint: RunCheckpoint;
+  readonly stop: RunStop;
+  /** The run's own access, which shows whether it has used its checkpoint or journal. */
+  readonly progress: Progress;
+  /** A further reader, whose use shows nothing. */
+  readonly reader: () => Progress;
+}
+
+export class NextCall {
+  readonly #task: TaskContext;
+  readonly #ports: NextCallPorts;
+  readonly #arguments: StartArguments;
+
+  constructor(task: TaskContext, ports: NextCallPorts) {
+    this.#task = task;
+    this.#ports = ports;
+    this.#arguments = new StartArguments(task);
+  }
+
+  /**
+   * Prepares the attempt that may follow the run's error, or rejects if there must be none. `retry()` itself cannot do that: it is
+   * synchronous, and the handler can still change the arguments afterwards.
+   */
+  async prepareRetry(error: unknown): Promise<void> {
+    const { checkpoint, stop } = this.#ports;
+    if (!this.#mayHaveProgress || isSuspension(error) || isPause(error) || isIgnore(error)) return;
+    if (!isRetry(error)) return partsOf(this.#task).task.options.autoretryFor?.length ? this.#restore() : undefined;
+    const { plan, exc } = error;
+    if (exc == null && plan.checkpoint === undefined) await checkpoint.beforeNewPass();
+    if (plan.snooze !== undefined) return this.#restore();
+    const isChanged = await this.#arguments.differFromRetry(plan);
+    if (isChanged) stop.throwIfGoneOn();
+    if (plan.checkpoint === 'clear') await checkpoint.clear();
+    else if (isChanged && plan.checkpoint !== 'keep' && (await this.#hasSavedWork())) throw refusal(RETRY_REFUSED);
+  }
+
+  /**
+   * Rejects if the replacement would inherit a position by accident, or cannot inherit it.
+   * @param isDeleted - true if the checkpoint is deleted by default
+   */
+  async checkReplacement(signature: object, choice: RetryPlan['checkpoint'], isDeleted: boolean): Promise<void> {
+    const { stop } = this.#ports;
+    const isChanged = (): Promise<boolean> => this.#arguments.differFromReplacement(signature);
+    if (stop.reason !== undefined && (await isChanged())) stop.throwIfGoneOn();
+    if (choice === 'clear' || (choice !== 'keep' && isDeleted) || !this.#mayHaveProgress) return;
+    const { checkpoint, fields } = await this.#read();
+    if (choice === 'keep') {
+      if (STEP_COUNT in fields)
+        throw refusal("a replacement cannot keep steps. Use retry({ args, checkpoint: 'keep' })");
+    } else if (!(STEP_COUNT in fields) && checkpoint !== null && !isEmptyCheckpoint(checkpoint) && (await isChanged()))
+      throw refusal(REPLACEMENT_REFUSED);
+  }
+
+  get #mayHaveProgress(): boolean {
+    return this.#ports.progress.isUsed || this.#ports.checkpoint.mayBeInherited;
+  }
+
+  /** A snooze or an automatic retry cannot say what changed arguments mean, so it gets those that the position belongs to. */
+  async #restore(): Promise<void> {
+    if (!(await this.#arguments.differFromRetry()) || !(await this.#hasSavedWork())) return;
+    const { args, kwargs } = await this.#arguments.read();
+    Object.assign(this.#task.request, { args, kwargs });
+    warnOnce(this.#task, RESTORED);
+  }
+
+  async #hasSavedWork(): Promise<boolean> {
+    const { checkpoint, fields } = await this.#read();
+    // Only a handler that loads it takes the data in its message for a position.
+    const given = (): unknown => (this.#ports.progress.isUsed ? checkpointFromKwargs(this.#task.request.kwargs) : null);
+    const isWork = (field: string): boolean => WORK_PREFIXES.some((prefix) => field.startsWith(prefix));
+    return (
+      checkpointOfRun(this.#ports.checkpoint.key, checkpoint, given).data !== null || Object.keys(fields).some(isWork)
+    );
+  }
+
+  /** A task that stores nothing needs neither a result backend nor access to these keys. */
+  async #read(): Promise<StoredProgress> {
+    const reading = this.#ports.reader().readAll();
+    return this.#ports.progress.isUsed ? reading : reading.catch(() => ({ checkpoint: null, fields: {} }));
+  }
+}
+
+function refusal(message: string): IllegalStateError {
+  return withoutAutoretry(new IllegalStateError(message));
+}

@@ -1,0 +1,268 @@
+/**
+ * The checkpoint as one run uses it. It has one writer: the handler, its reported progress, or a loop outside a step. A second
+ * one would replace the position of the first, and so gets an error. A hook, or a `catch` around that writer, only adds to it.
+ */
+import { IllegalStateError } from '../../../errors.ts';
+import { checkpointFromKwargs, RESUMES_HEADER } from '../../../protocol/job-message.ts';
+import { dumps, loads } from '../../../protocol/serializers/json.ts';
+import { partsOf, type TaskContext } from '../../../tasks/context/context.ts';
+import { isInHook } from '../../../tasks/context/write-guard.ts';
+import { withoutAutoretry } from '../../../tasks/retry.ts';
+import { isPlainObject } from '../../../util/values/objects.ts';
+import {
+  checkpointOfRun,
+  writeCheckpoint,
+  writeClearedCheckpoint,
+  type CheckpointMarks,
+  type ProgressData,
+  type StoredCheckpoint,
+} from '../store/format/checkpoint-format.ts';
+import { Checkpoint, type CheckpointOptions } from './journal/checkpoint.ts';
+import type { LoopStore } from './lists/item-loop.ts';
+import { mayBeReplay } from './quiet-replay.ts';
+import type { RunStop } from './run-stop.ts';
+
+/** `saveProgressCheckpoint` is the handler's own save, in the form of progress, and so goes with either. */
+type Writer = 'handler' | 'progress' | 'either' | 'loop';
+
+const WRITERS: Readonly<Record<Writer, string>> = {
+  handler: 'the handler',
+  progress: 'task.progress()',
+  either: 'saveProgressCheckpoint()',
+  loop: 'a list or cursor outside a step',
+};
+
+interface RunCheckpointPorts extends Required<Pick<CheckpointOptions, 'keys' | 'guard' | 'journal' | 'progress'>> {
+  readonly stop: RunStop;
+  /** Makes an error end the run, even if the handler catches it. */
+  readonly interrupt: (error: Error) => void;
+}
+
+export class RunCheckpoint extends Checkpoint {
+  /** Stores the first list outside a step. */
+  readonly firstList: LoopStore;
+  /** True from `clear()` until the next save. */
+  isCleared = false;
+  readonly #task: TaskContext;
+  readonly #ports: RunCheckpointPorts;
+  readonly #given: () => unknown;
+  #writer: Writer | undefined;
+  #earlier: Promise<StoredCheckpoint | undefined> | undefined;
+  /** The stored text, if this run knows it. */
+  #text: string | null | undefined;
+  #hasLoaded = false;
+  #hasSaved = false;
+  #hasLoopThrown = false;
+  #hasMovedOn = false;
+  #hasSucceeded = false;
+
+  constructor(task: TaskContext, ports: RunCheckpointPorts) {
+    const given = (): unknown => checkpointFromKwargs(task.request.kwargs);
+    super(task.request.id, task.name, () => task.values(), { ...ports, given });
+    this.#task = task;
+    this.#ports = ports;
+    this.#given = given;
+    this.firstList = {
+      // The `current` of progress would pass for the number of finished items.
+      load: () => this.#read().then(({ data, savedBy }) => (savedBy === 'progress' ? null : data)),
+      save: (data) => this.firstList.saveWithResults(data, {}),
+      saveWithResults: (data, results) => {
+        this.isCleared = false;
+        this.#text = undefined;
+        return this.saveWithResults(data, results);
+      },
+      loadResults: () => this.loadResults(),
+    };
+  }
+
+  /** True if the handler has saved a position of its own in this run. */
+  get isSavedByHandler(): boolean {
+    return this.#hasSaved && this.#writer === 'handler';
+  }
+
+  /** False for the first run of a call. */
+  get mayBeInherited(): boolean {
+    const { request } = this.#task;
+    const isResumed = RESUMES_HEADER in request.headers || this.#given() !== undefined;
+    return isResumed || mayBeReplay(request) || request.replacedTaskNesting > 0;
+  }
+
+  override async load<Data = unknown>(): Promise<Data | null> {
+    this.#hasLoaded = true;
+    return (await this.#read()).data as Data | null;
+  }
+
+  override save(data: unknown): Promise<void> {
+    return this.#save('handler', data, 'handler');
+  }
+
+  /** Saves progress as the position. */
+  saveProgress(data: ProgressData): Promise<void> {
+    return this.#save('either', data, 'progress');
+  }
+
+  /** Resolves to the function that saves reported progress, or to undefined if progress is only shown. */
+  async progressSaver(): Promise<((data: ProgressData) => Promise<void>) | undefined> {
+    if (this.#option === false || isInHook(this.#task)) return undefined;
+    if (this.#option === true) return this.claim('progress') ? (data) => this.saveProgress(data) : undefined;
+    // 1.x saved progress by default. A job that it has begun so goes on so, or its next pass would start at that position.
+    const { savedBy } = (await this.#readEarlier()) ?? {};
+    if (savedBy !== 'progress' && savedBy !== 'hook') return undefined;
+    return async (data) =>
+      this.#writer === undefined ? this.#write(this.#textOf(data, { savedBy: 'progress' })) : undefined;
+  }
+
+  /**
+   * Makes `writer` the run's only one. Returns false if there is another, but that has thrown or the run has stopped.
+   * @throws IllegalStateError if there is another
+   */
+  claim(writer: Writer): boolean {
+    const first = (this.#writer ??= writer);
+    if (first === 'either' && writer !== 'loop') this.#writer = writer;
+    if (this.#writer === writer || (writer === 'either' && first !== 'loop')) return true;
+    if (writer !== 'loop' && (this.#hasLoopThrown || this.#ports.stop.reason !== undefined)) return false;
+    const cure = [first, writer].includes('loop')
+      ? 'Put each list and cursor into a step, with the current file, table or pass in its name'
+      : 'Set the option checkpointOnProgress to false, and save each position yourself';
+    const text = `both ${WRITERS[first]} and ${WRITERS[writer]} keep the position of "${this.#task.name}", so its next run could skip work. ${cure}`;
+    const error = withoutAutoretry(new IllegalStateError(text));
+    this.#ports.interrupt(error);
+    throw error;
+  }
+
+  /**
+   * Runs a list or cursor that is outside all steps. A cursor is not stored in the checkpoint, but only its order identifies it.
+   * So a handler that loads its position would give the next file the cursor of the last.
+   */
+  async withLoop<Result>(kind: 'list' | 'cursor', run: () => Promise<Result>): Promise<Result> {
+    if (kind === 'cursor' && !this.#hasLoaded) return run();
+    if (!isInHook(this.#task)) this.claim('loop');
+    this.#hasLoopThrown = false;
+    return run().catch((error: unknown) => {
+      this.#hasLoopThrown = true;
+      throw error;
+    });
+  }
+
+  /** Saves the data of the pause point at which the run stops. */
+  async saveAtPause(data: unknown): Promise<void> {
+    if (this.#hasSaved) return this.save(data);
+    const copy = loads(dumps(data));
+    const stored = await this.#read();
+    const isKept = stored.data !== null && stored.savedBy === 'handler';
+    await this.#write(this.#textOf(copy, isKept ? stored.marks : { savedBy: 'handler', isOfPause: true }));
+  }
+
+  /**
+   * Call this when the run passes a pause point with data. A position that only a pause has saved is then outdated, and nothing
+   * replaces it. The job's next file or pass would start there.
+   */
+  async moveOn(): Promise<void> {
+    if (this.#hasMovedOn) return;
+    this.#hasMovedOn = true;
+    await this.#dropIf(({ isOfPause }) => isOfPause === true);
+  }
+
+  /**
+   * Call this before a retry that has no error, and so may begin a new pass. 1.x did not mark the position of a pause, and let
+   * progress replace it here.
+   */
+  async beforeNewPass(): Promise<void> {
+    if (this.#hasMovedOn && this.#option === undefined) await this.#dropIf(({ savedBy }) => savedBy === undefined);
+  }
+
+  override async clear(): Promise<void> {
+    const { guard, progress, journal, stop } = this.#ports;
+    stop.noteClear();
+    this.isCleared = true;
+    this.#hasSaved = false;
+    this.#text = undefined;
+    this.#earlier = Promise.resolve(undefined);
+    if (this.#given() === undefined || this.#hasSucceeded) return super.clear();
+    // Without a stored checkpoint, the data in the message would count again. One write, so that a crash cannot leave none.
+    await guard(async () => {
+      const drop = Object.keys((await progress.readAll()).fields);
+      await progress.write(writeClearedCheckpoint(this.#task.name), { drop });
+    });
+    journal.reset();
+    this.clearsOnSuccess = true;
+  }
+
+  /** Like `clear`, for a replacement, whose message is a new one. */
+  delete(): Promise<void> {
+    return super.clear();
+  }
+
+  /** Call this before the hooks of a success. No further run reads the message. */
+  noteSuccess(): void {
+    this.#hasSucceeded = true;
+  }
+
+  get #option(): boolean | undefined {
+    return partsOf(this.#task).task.options.checkpointOnProgress;
+  }
+
+  async #save(writer: Writer, data: unknown, savedBy: 'handler' | 'progress'): Promise<void> {
+    const { stop, progress } = this.#ports;
+    const text = this.#textOf(data, { savedBy });
+    if (isInHook(this.#task)) return stop.hasDiscarded ? undefined : this.#merge(text);
+    const isWriter = this.claim(writer);
+    const write = (): Promise<void> => {
+      this.#hasSaved = true;
+      return isWriter ? this.#write(text) : this.#merge(text);
+    };
+    if (stop.reason === undefined) return write();
+    return stop.saveOnce(() => {
+      // Neither write waits for a round trip if it need not, because a cold shutdown leaves no time for one.
+      const before = this.#text === undefined ? progress.readCheckpoint() : this.#text;
+      const written = write();
+      const ended = Promise.allSettled([before, written]);
+      const undo = async (): Promise<void> => {
+        if (!isWriter) await ended;
+        await this.#write((await before) ?? this.#textOf(null));
+      };
+      return { written, undo };
+    });
+  }
+
+  /** Adds the fields of an encoded checkpoint to the stored position. Data that has no fields, such as a number, replaces it. */
+  async #merge(text: string): Promise<void> {
+    const { data } = checkpointOfRun(this.key, text);
+    const stored = await this.#read();
+    if (stored.data === null || !isPlainObject(data)) await this.#write(text);
+    else if (isPlainObject(stored.data)) await this.#write(this.#textOf({ ...stored.data, ...data }, stored.marks));
+  }
+
+  async #dropIf(test: (marks: CheckpointMarks) => boolean): Promise<void> {
+    const earlier = await this.#readEarlier();
+    if (earlier === undefined || this.#hasSaved || !test(earlier.marks)) return;
+    this.#earlier = Promise.resolve(undefined);
+    await this.#write(writeClearedCheckpoint(this.#task.name));
+  }
+
+  /** Resolves to the position that an earlier run has left, or to undefined. A first run reads nothing. */
+  #readEarlier(): Promise<StoredCheckpoint | undefined> {
+    if (!this.mayBeInherited || this.#hasSaved) return Promise.resolve(undefined);
+    // An invalid checkpoint fails `load()`, but must not fail a report.
+    const reading = (): Promise<StoredCheckpoint | undefined> => this.#read().catch(() => undefined);
+    return (this.#earlier ??= reading().then((stored) => (stored?.data === null ? undefined : stored)));
+  }
+
+  async #read(): Promise<StoredCheckpoint> {
+    const text = await this.#ports.progress.readCheckpoint();
+    // A write may have followed the read.
+    this.#text ??= text;
+    return checkpointOfRun(this.key, text, this.#given);
+  }
+
+  #textOf(data: unknown, marks?: CheckpointMarks): string {
+    return writeCheckpoint(this.#task.name, data, marks);
+  }
+
+  async #write(text: string): Promise<void> {
+    const { guard, progress } = this.#ports;
+    this.isCleared = false;
+    this.#text = text;
+    await guard(async () => void (await progress.write(text)));
+  }
+}

@@ -1,0 +1,64 @@
+/** The arguments with which a run has started. Its request does not serve, because the handler may change that. */
+import { argumentsWithoutJob, RESUMES_HEADER } from '../../../protocol/job-message.ts';
+import { dumps, loads } from '../../../protocol/serializers/json.ts';
+import { orderedNames, type Parameter } from '../../../tasks/arguments/parameters.ts';
+import { boundName } from '../../../tasks/arguments/spelling.ts';
+import { partsOf, type TaskContext } from '../../../tasks/context/context.ts';
+import type { RetryPlan } from '../../../tasks/outcome/predicates.ts';
+import { nextArguments, type Arguments } from '../../../tasks/retry.ts';
+import { isObjectNotArray } from '../../../util/values/objects.ts';
+import { digestOf, readCall, type CallConfig } from '../store/format/call.ts';
+import { isCallOf } from './replacement.ts';
+
+export class StartArguments {
+  readonly #task: TaskContext;
+  readonly #copy: Arguments | undefined;
+
+  constructor(task: TaskContext) {
+    this.#task = task;
+    // The worker fills in the arguments that the message of a resume leaves out.
+    if (partsOf(task).raw === undefined || RESUMES_HEADER in task.request.headers) this.#copy = copyOf(task.request);
+  }
+
+  async read(): Promise<Arguments> {
+    return this.#copy ?? readCall((this.#task.app as { config: CallConfig }).config, partsOf(this.#task).raw as string);
+  }
+
+  async differFromRetry(plan: Pick<RetryPlan, 'args' | 'kwargs'> = { args: null, kwargs: null }): Promise<boolean> {
+    return this.#differFrom(nextArguments(plan, this.#task.request, this.#parameters));
+  }
+
+  async differFromReplacement(signature: object): Promise<boolean> {
+    if (!isCallOf(this.#task.name, signature)) return true;
+    const { args, kwargs } = signature as Partial<Arguments>;
+    return this.#differFrom({ args: Array.from(args ?? []), kwargs: isObjectNotArray(kwargs) ? kwargs : {} });
+  }
+
+  async #differFrom(next: Arguments): Promise<boolean> {
+    return this.#digestOf(next) !== this.#digestOf(await this.read());
+  }
+
+  /** The same whether an argument is passed by position or by name. */
+  #digestOf({ args, kwargs }: Arguments): string {
+    const parameters = this.#parameters;
+    const names = orderedNames(parameters);
+    const keywords = Object.entries(argumentsWithoutJob(kwargs, () => false, this.#task.request.headers));
+    const named = [
+      ...args.map((value, index) => [names[index] || String(index), value] as const),
+      ...keywords.map(([keyword, value]) => [boundName(parameters, keyword), value] as const),
+    ];
+    return digestOf(named.filter(([, value]) => value !== undefined).sort(([a], [b]) => (a < b ? -1 : 1)));
+  }
+
+  get #parameters(): readonly Parameter[] {
+    return (partsOf(this.#task).task.parameters ?? []) as readonly Parameter[];
+  }
+}
+
+function copyOf({ args, kwargs }: Arguments): Arguments {
+  try {
+    return loads(dumps({ args, kwargs })) as Arguments;
+  } catch {
+    return { args: [...args], kwargs: { ...kwargs } }; // Pickle and YAML carry values that JSON cannot.
+  }
+}
