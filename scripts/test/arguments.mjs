@@ -66,12 +66,11 @@ export function readArguments(words) {
     else if (suite) suites.add(suite);
     else if (WITH_VALUE.has(word)) request.flags.push(word, words[(at += 1)] ?? '');
     else if (word.startsWith('-')) request.flags.push(word);
-    else {
-      request.paths.push(word);
-      const ofFolder = suiteOf(word);
-      if (ofFolder) suites.add(ofFolder);
-    }
+    else request.paths.push(word);
   }
+  const ofFolders = request.paths.map(suiteOf);
+  // The suite of one path must not hide the files that a pattern beside it matches in other suites.
+  if (suites.size > 0 || !ofFolders.includes(undefined)) for (const suite of ofFolders) if (suite) suites.add(suite);
   const isNamed =
     request.paths.length > 0 || request.flags.some((flag) => flag === '-t' || flag === '--testNamePattern');
   if (request.watch && !isNamed) request.changed = true;

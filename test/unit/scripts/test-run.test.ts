@@ -30,6 +30,10 @@ describe('the arguments of npm test', () => {
     const files = (each: typeof request): string[] => WITH_FILES.flatMap((suite) => testFilesOf(suite, each));
     expect(files(request).sort()).toEqual([...files(readArguments(['--all'])), ...RELEASE_ONLY].sort());
   });
+  test('a pattern beside a path is looked for in every suite', () => {
+    const { suites } = readArguments(['test/unit/canvas', 'adopt/check']);
+    expect(suites).toEqual(WITH_FILES);
+  });
   test('a path selects its files among the quick, long and release tests', () => {
     const request = readArguments(['./test/unit/scripts/test-run']);
     expect(request.speeds).toEqual(['quick', 'long', 'release']);
