@@ -6,10 +6,14 @@ import type { AsyncResult } from '../results/async-result.ts';
 import type { ResultPorts } from '../results/result-base.ts';
 import type { Parameter } from '../tasks/arguments/parameters.ts';
 import type { WireOptions } from '../tasks/options/send-options.ts';
+import type { PendingSends } from '../tasks/context/pending-sends.ts';
+import { orRejection } from '../util/async/observed.ts';
 
 export interface CanvasPort {
   readonly config: () => Pick<Config, 'taskAlwaysEager' | 'taskAllowErrorCbOnChordHeader'>;
   readonly results: ResultPorts;
+  /** Each public way to send passes through this. */
+  readonly sends?: Pick<PendingSends, 'track'>;
   /** Returns the backend in which a new chord is registered. It discards the chords that `runTask` records. */
   chordBackend?(): Promise<Backend>;
   /**
@@ -31,6 +35,11 @@ export interface CanvasPort {
 
 export function chordBackendOf(port: CanvasPort): Promise<Backend> {
   return port.chordBackend?.() ?? port.results.backend();
+}
+
+/** Calls `send` as one send of the app, if there is one. */
+export function trackSend<Result>(app: unknown, task: string, send: () => Promise<Result>): Promise<Result> {
+  return (isCanvasApp(app) ? app.canvas.sends?.track(task, send) : undefined) ?? orRejection(send);
 }
 
 export interface TaskCall {

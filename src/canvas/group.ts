@@ -65,9 +65,9 @@ export class Group<in Accepts extends Args = Args, out Results extends Args = Ar
     return super.bind(app);
   }
 
-  override async applyAsync(options: SendOptions = {}): Promise<GroupResult<Results>> {
-    checkOptions(arguments);
-    return (await super.applyAsync(options)) as unknown as GroupResult<Results>;
+  override applyAsync(options?: SendOptions): Promise<GroupResult<Results>>;
+  override applyAsync(...given: [SendOptions?]): Promise<unknown> {
+    return super.applyAsync(...given);
   }
 
   override async apply(options: SendOptions = {}): Promise<GroupResult<Results>> {

@@ -12,6 +12,7 @@ import type { WireOptions } from '../tasks/options/send-options.ts';
 import type { CanvasApp } from './canvas-app.ts';
 import { Group } from './group.ts';
 import { Signature, type AnySignature } from './signature.ts';
+import { snapshot } from '../protocol/snapshot.ts';
 
 type Args = readonly unknown[];
 type Kwargs = Readonly<Record<string, unknown>>;
@@ -61,7 +62,7 @@ export class Chunks<out Result = unknown> extends Signature<Args, Result> {
   /** @internal */
   override dispatch(args: Args, kwargs: Kwargs, given: WireOptions): Promise<ResultBase> {
     const { task } = this.kwargs['task'] as AnySignature;
-    return this.group().dispatch(args, kwargs, { ...this.options, route_name: task, ...given });
+    return snapshot(this.group()).dispatch(args, kwargs, snapshot({ ...this.options, route_name: task, ...given }));
   }
 
   /** @internal */

@@ -14,7 +14,7 @@ import { replacedBy, replacedWith, type Ignore, type Replacement } from '../task
 import type { TaskRequest } from '../tasks/outcome/request.ts';
 import type { TaskRegistry } from '../tasks/registry.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
-import type { CanvasApp } from './canvas-app.ts';
+import { trackSend, type CanvasApp } from './canvas-app.ts';
 import { Chain } from './chain.ts';
 import { Chord } from './chord.ts';
 import { Group } from './group.ts';
@@ -24,6 +24,7 @@ import { isObjectNotArray, listOf } from '../util/values/objects.ts';
 import { isChildId } from '../protocol/child-ids.ts';
 import { nested } from './nesting.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
+import { snapshot } from '../protocol/snapshot.ts';
 
 type Headers = TaskRequest['headers'];
 
@@ -50,7 +51,10 @@ export interface RunningTaskPorts {
 export function taskCanvas(ports: RunningTaskPorts): TaskCanvas {
   return {
     replace: (context, signature) => replace(context, signature, ports),
-    addToChord: (context, signature, lazy) => addToChord(context.request, signature, lazy, ports),
+    addToChord: (context, signature, lazy) =>
+      trackSend(ports.app, 'an addition to the chord', () =>
+        addToChord(context.request, lazy ? signature : snapshot(signature), lazy, ports),
+      ),
   };
 }
 
@@ -83,7 +87,7 @@ async function replace(context: TaskContext, given: unknown, { app, features }: 
   // Send the replacement, and end this task with Ignore, which stores no result. The replacement later stores its own
   // result under the same id, so the tasks that this task has sent do not appear in that result's `children`.
   const sent = runAsCurrent(context, () => describe(request.id, replacement, app));
-  await runAsCurrent(context, () => replacement.dispatch([], {}, {}));
+  await runAsCurrent(context, () => trackSend(app, replacement.task, () => replacement.dispatch([], {}, {})));
   return replacedWith(sent);
 }
 

@@ -11,6 +11,7 @@ import type { AsyncResult } from '../results/async-result.ts';
 import type { Accepts, AnyKwargs, PartialArgs } from '../tasks/options/typing.ts';
 import type { SendOptions } from './send.ts';
 import type { ApplyOptions, TaskSignatureOptions } from './task.ts';
+import { orRejection } from '../util/async/observed.ts';
 
 /** The parts of the app that `RemoteTask` uses. */
 export interface RemoteTaskApp extends CanvasApp {
@@ -84,9 +85,11 @@ export class RemoteTask<
    *
    * @throws TypeError if an option is unknown; ConfigError or EncodeError if the task cannot be sent.
    */
-  async applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
-    checkOptions(arguments);
-    return this.#app.sendTask<Result>(this.name, this.#prepare({ ...this.#options, ...withoutUndefined(options) }));
+  applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
+    return orRejection(() => {
+      checkOptions(arguments);
+      return this.#app.sendTask<Result>(this.name, this.#prepare({ ...this.#options, ...withoutUndefined(options) }));
+    });
   }
 
   /** Creates a signature with these arguments. In a chain, the previous task's result is prepended to them. */

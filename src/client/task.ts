@@ -6,7 +6,7 @@
 // oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { randomUUID } from 'node:crypto';
 import { checkArguments, checkOptions, rejectSurplus, USE_SET, withoutUndefined } from '../canvas/call-checks.ts';
-import type { CanvasApp } from '../canvas/canvas-app.ts';
+import { trackSend, type CanvasApp } from '../canvas/canvas-app.ts';
 import { chunks, signature, xmap, xstarmap, type SignatureOptions } from '../canvas/canvas.ts';
 import type { Chunks, ItemMap } from '../canvas/maps.ts';
 import type { TaskSignature } from '../canvas/signature.ts';
@@ -28,6 +28,7 @@ import { lostNamesHint } from '../tasks/arguments/argument-key.ts';
 import { replaceMessage } from '../util/values/replace-message.ts';
 import { currentHeaders, withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import { encodeArguments } from '../tasks/arguments/encode-arguments.ts';
+import { orRejection } from '../util/async/observed.ts';
 
 /** Call options whose `args` and `kwargs` have the task's own argument types. */
 type WithArguments<Options, Args, Kwargs> = Omit<Options, 'args' | 'kwargs'> & {
@@ -100,8 +101,8 @@ export class Task<
   }
 
   /** Sends the task with these arguments. Resolves when Redis has the message. */
-  async delay(...args: Args): Promise<AsyncResult<Result>> {
-    return this.applyAsync(this.#callOf(args) as ApplyOptions<Args, Kwargs>);
+  delay(...args: Args): Promise<AsyncResult<Result>> {
+    return orRejection(() => this.applyAsync(this.#callOf(args) as ApplyOptions<Args, Kwargs>));
   }
 
   /**
@@ -112,27 +113,32 @@ export class Task<
    * `typing` option is false); ConfigError or EncodeError if the task cannot be sent; BrokerConnectionError if Redis is
    * unreachable.
    */
-  async applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
-    checkOptions(arguments);
+  applyAsync(options: ApplyOptions<Args, Kwargs> = {}): Promise<AsyncResult<Result>> {
+    return trackSend(this.#ports.runtime.app, this.name, () => {
+      checkOptions(arguments);
+      return this.#send(options) as Promise<AsyncResult<Result>>;
+    });
+  }
+
+  /** Awaits nothing before the arguments are encoded, because the caller may change them next. */
+  #send(options: SendOptions): Promise<AsyncResult> {
     const { definition } = this;
     // Check that the arguments fit the handler's parameters, so that a wrong call throws here instead of failing on a
     // worker. Celery does the same (Task.typing, __header__).
-    if (definition.options.typing && definition.kind === 'function') {
-      await withCallHints(definition, options, (args, kwargs) => definition.bind(args, kwargs));
-    }
+    if (definition.options.typing && definition.kind === 'function') checkCall(definition, options);
     const { taskAlwaysEager, taskSerializer } = this.#ports.runtime.app.config;
     if (!taskAlwaysEager) {
       // What a task sends may be its result, which can as well be the value of the first field.
       const mayBeInput = definition.kind === 'schema' && findCurrentTask() === undefined;
       const given: SendOptions = mayBeInput ? withInputAsKeywords(definition, options) : options;
-      return (await this.#ports.send(definition, given)) as AsyncResult<Result>;
+      return this.#ports.send(definition, given);
     }
     checkEagerOptions(options);
     const serializer = options.serializer ?? definition.options.serializer ?? taskSerializer;
     const call = { args: (options.args ?? []) as unknown[], kwargs: options.kwargs ?? {} };
     const { args, kwargs } = withDefaults(call, definition.parameters);
     const sent = encodeArguments(() => roundTripArguments(args, kwargs, serializer));
-    return (await this.#ports.applyEagerly(definition, { ...options, ...sent })) as EagerResult<Result>;
+    return this.#ports.applyEagerly(definition, { ...options, ...sent });
   }
 
   /**
@@ -227,10 +233,11 @@ export class Task<
       calledDirectly: true,
     });
     const context = createContext(definition, request, this.#ports.runtime);
-    const call = definition.options.wholeInput === false ? this.#callOf(args) : { args };
-    return withCallHints(definition, call, (list, kwargs) =>
-      callDirectly(definition, context, [...list], kwargs),
-    ) as Promise<Result>;
+    const call: Pick<SendOptions, 'args' | 'kwargs'> =
+      definition.options.wholeInput === false ? this.#callOf(args) : { args };
+    return callDirectly(definition, context, [...(call.args ?? [])], call.kwargs).catch((error: unknown) => {
+      throw withCallHint(error, definition, call);
+    }) as Promise<Result>;
   }
 }
 
@@ -254,30 +261,27 @@ interface Call {
   readonly kwargs?: Readonly<Record<string, unknown>> | null;
 }
 
-/**
- * Calls `use` with the call's arguments. If it throws a TypeError and required arguments are missing, appends the
- * likely cause to the message.
- */
-async function withCallHints<T>(
-  definition: TaskDefinition,
-  call: Call,
-  use: (args: readonly unknown[], kwargs: Readonly<Record<string, unknown>>) => T | Promise<T>,
-): Promise<T> {
+/** @throws TypeError if the arguments do not fit the parameters of a task without a schema. */
+function checkCall(definition: TaskDefinition, call: Call): void {
   const args = call.args ?? [];
-  const kwargs = call.kwargs ?? {};
   if (!Array.isArray(args)) throw new TypeError('task args must be a list or tuple');
   try {
-    return await use(args, kwargs);
+    void definition.bind(args, call.kwargs ?? {});
   } catch (error) {
-    const needed = definition.parameters.filter(({ required }) => required).length;
-    if (!(error instanceof TypeError) || args.length + Object.keys(kwargs).length >= needed) throw error;
-    // The binder has added a hint already.
-    if (error.message.endsWith(')')) throw error;
-    const advice = `if it is optional, give it a default, at least "= undefined": TypeScript's "?" is gone at run time`;
-    // Without its name, nothing shows that a parameter which is only passed on is the running task.
-    const mayLackBind = !definition.options.bind && lostNamesHint(definition) !== '';
-    const orBind = mayLackBind ? '. If the first parameter is the running task, set bind: true' : '';
-    replaceMessage(error, `${error.message} (${advice}${orBind})`);
-    throw error;
+    throw withCallHint(error, definition, call);
   }
+}
+
+/** If the error is a TypeError and required arguments are missing, appends the likely cause to its message. */
+function withCallHint(error: unknown, definition: TaskDefinition, { args, kwargs }: Call): unknown {
+  const needed = definition.parameters.filter(({ required }) => required).length;
+  if (!(error instanceof TypeError) || (args?.length ?? 0) + Object.keys(kwargs ?? {}).length >= needed) return error;
+  // The binder has added a hint already.
+  if (error.message.endsWith(')')) return error;
+  const advice = `if it is optional, give it a default, at least "= undefined": TypeScript's "?" is gone at run time`;
+  // Without its name, nothing shows that a parameter which is only passed on is the running task.
+  const mayLackBind = !definition.options.bind && lostNamesHint(definition) !== '';
+  const orBind = mayLackBind ? '. If the first parameter is the running task, set bind: true' : '';
+  replaceMessage(error, `${error.message} (${advice}${orBind})`);
+  return error;
 }

@@ -49,6 +49,7 @@ import { errorMessage } from '../util/values/error-message.ts';
 import { sendValue, type SentValue } from '../features/jobs/store/lifecycle/job-values.ts';
 import { wakeJob } from '../features/jobs/store/format/job-waiting.ts';
 import { suspendedMessagesOf } from '../features/jobs/store/access/open-store.ts';
+import { snapshot } from '../protocol/snapshot.ts';
 
 export type { CreateJobOptions };
 
@@ -135,13 +136,15 @@ export class JobManager {
     options?: Omit<CreateJobOptions, 'args' | 'kwargs'> &
       Pick<ApplyOptions<NoInfer<Args>, NoInfer<Kwargs>>, 'args' | 'kwargs'>,
   ): Promise<string>;
-  async createJob(task: Task | string, options: CreateJobOptions = {}): Promise<string> {
-    checkOptions(arguments, 1);
-    // The caller needs the id to find out whether a call that gave up has created the job.
-    const { jobId = randomUUID() } = options;
-    return this.#change(`create job ${jobId}`, async () => {
-      const { store, sender, reader } = await this.#open();
-      return createJob({ app: this.app, store, sender, reader }, task, { ...options, jobId });
+  createJob(task: Task | string, options: CreateJobOptions = {}): Promise<string> {
+    return this.app.pendingSends.track('a new job', () => {
+      checkOptions(arguments, 1);
+      // The caller needs the id to find out whether a call that gave up has created the job.
+      const { jobId = randomUUID(), ...taken } = snapshot(options);
+      return this.#change(`create job ${jobId}`, async () => {
+        const { store, sender, reader } = await this.#open();
+        return createJob({ app: this.app, store, sender, reader }, task, { ...taken, jobId });
+      });
     });
   }
 

@@ -52,6 +52,12 @@ export function forwarded<Value>(value: Value): Value {
   return hasVerbatim ? (value.map(forwarded) as Value) : value;
 }
 
+/** Lets `forwarded` treat a copy like its original. */
+export function shareVerbatim(original: object, copy: object): void {
+  const verbatim = verbatimForms.get(original);
+  if (verbatim !== undefined) verbatimForms.set(copy, verbatim);
+}
+
 /** Returns a copy of an `embed`, or of a request or record with the same fields, with verbatim signatures. */
 export function withForwarded<Holder extends Readonly<Record<keyof TaskEmbed, unknown>>>(holder: Holder): Holder {
   const { callbacks, errbacks, chain, chord } = holder;

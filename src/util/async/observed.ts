@@ -22,3 +22,12 @@ export class Observed<Result> extends Promise<Result> {
     void super.then(undefined, () => undefined);
   }
 }
+
+/** Returns the very promise of `work`, or a rejection if it throws. An async function would await an `Observed` itself. */
+export function orRejection<Result>(work: () => Promise<Result>): Promise<Result> {
+  try {
+    return work();
+  } catch (error) {
+    return Promise.reject(error as Error);
+  }
+}

@@ -10,6 +10,7 @@ import { isObjectNotArray } from '../../../util/values/objects.ts';
 import type { Revoked } from '../../../client/control/revoked.ts';
 import type { Destination } from '../../../client/destination.ts';
 import { scopedKey, type ScopeConfig } from '../../../protocol/scope.ts';
+import { snapshot } from '../../../protocol/snapshot.ts';
 
 type Debounce = NonNullable<SendOptions['debounce']>;
 
@@ -36,7 +37,7 @@ export async function sendDebounced(taskName: string, options: SendOptions, port
   const { exchange, routingKey: queue } = ports.destination;
   if (exchange !== '')
     throw new ConfigError(`task "${taskName}": debounce needs a queue, and this task goes to exchange "${exchange}"`);
-  const { debounce, ...call } = options;
+  const { debounce, ...call } = snapshot(options);
   const { key, wait, maxWait } = validateDebounce(taskName, debounce as Debounce, call);
   const name = `${taskName}:${scopedKey(ports.config, call.headers, String(key))}`;
   return ports.debounced().call({ name, queue, wait, maxWait }, (request) => {

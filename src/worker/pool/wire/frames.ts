@@ -11,7 +11,7 @@
 export const CHILD_OUTPUT_FD = 3;
 export const CHILD_INPUT_FD = 4;
 
-/** The frame kinds. Kinds 1 to 11 go from the pool to the child, and kinds from 16 go from the child to the pool. */
+/** The frame kinds. Kinds 1 to 12 go from the pool to the child, and kinds from 16 go from the child to the pool. */
 export const FRAME = {
   /** Initializes the child. Always the first frame. The body is a ChildInit. */
   init: 1,
@@ -41,6 +41,8 @@ export const FRAME = {
   terminate: 10,
   /** Notifies the child that the worker has begun to stop, and waits for its runs. */
   stopping: 11,
+  /** Notifies the child that a terminated run has used up its grace, and may send no more tasks. */
+  refuseSends: 12,
 
   /** Reports that the child has started and can run tasks. The body lists the outcome signals that have receivers there. */
   ready: 16,

@@ -12,6 +12,7 @@ import { encodeResult } from '../outcomes/step-result.ts';
 import type { CallStep } from '../waits/child-calls.ts';
 import type { ValueWait } from '../waits/value-wait.ts';
 import { stepRetryOf, type StepRetry } from './step-retry.ts';
+import { snapshot } from '../../../../protocol/snapshot.ts';
 
 /** Options of `task.call` and `task.waitFor`. */
 export interface WaitOptions {
@@ -58,7 +59,7 @@ export function callWork(name: string, signature: unknown, options: unknown): Wo
     throw new TypeError(
       `step "${name}" needs a signature, such as add.s(2, 2) or app.signature('tasks.add', { args })`,
     );
-  return { kind: 'call', name, signature, untilMs: timeoutOf(name, options, CALL_OPTIONS) };
+  return { kind: 'call', name, signature: snapshot(signature), untilMs: timeoutOf(name, options, CALL_OPTIONS) };
 }
 
 export function sleepWork(name: string, time: unknown): Work {
