@@ -389,7 +389,10 @@ const RETRY_ROWS: Row[] = [
   },
   {
     name: 'a retry that is caught',
-    differs: { stated: 'a retry that the task catches', celeriac: succeeded(`'caught'`) },
+    differs: {
+      stated: 'a retry that the task catches',
+      celeriac: { results: { '': 'SUCCESS [None, None]' }, events: { '': RETRIED_ONCE } },
+    },
     run: retrying([
       `try: self.retry()\nexcept Exception: return 'caught'`,
       (task) => {
