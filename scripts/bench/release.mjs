@@ -9,7 +9,7 @@ import { inCache, inRoot } from '../bootstrap/paths.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { projectRoot, workers } from './places.mjs';
 
-/** The release that the current code is compared with: 1.4.5. */
+/** The release that the current code is compared with. */
 export const RELEASE = 'f9f2159b';
 export const releaseRoot = inCache('bench', RELEASE);
 

@@ -20,7 +20,7 @@ export class RedBeat extends CoreRedBeat {
    * The connection to Redis is opened on first use.
    * @throws ConfigError if the settings do not contain a valid Redis URL.
    */
-  // oxlint-disable-next-line no-useless-constructor -- it declares the released type of the parameter
+  // oxlint-disable-next-line no-useless-constructor -- it gives the parameter its public type
   constructor(app: Celeriac) {
     super(app);
   }

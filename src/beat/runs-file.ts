@@ -132,7 +132,6 @@ export class RunsFile {
   }
 
   #write({ zone, runs }: StoredRuns): void {
-    // celeriac 1.0.0 copies all stored fields over an entry's definition, so none may have the name of one of its fields.
     const entries = [...runs].map(
       ([name, { schedule, ...rest }]) => [name, { ...rest, lastSchedule: schedule }] as const,
     );
@@ -217,7 +216,7 @@ function parse(text: string): StoredRuns | null {
   const runs = new Map<string, StoredEntry>();
   for (const [name, stored] of Object.entries(data['entries'])) {
     if (!isRuns(stored)) continue;
-    // celeriac 1.1.0 writes `schedule`.
+    // Format 6 has `schedule`.
     const { lastRunAt, totalRunCount, pending, schedule, lastSchedule = schedule, change } = stored;
     runs.set(name, {
       lastRunAt,

@@ -1,4 +1,4 @@
-/** Arranges a job's steps for its timeline. Steps that older workers have recorded lack their kind, start and parent. */
+/** Arranges a job's steps for its timeline. Steps in the first formats of a journal lack their kind, start and parent. */
 import type { Job } from './documents.ts';
 
 type Step = Job['steps'][number];

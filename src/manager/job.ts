@@ -102,11 +102,6 @@ export interface Job {
    * not exist. @internal
    */
   readonly isResumeSent: boolean;
-  /**
-   * True if the job is paused although it should be running: its pause request was withdrawn, but a worker of an older
-   * celeriac version stopped it anyway. @internal
-   */
-  readonly isResumeMissed: boolean;
   /** True if the job's worker died and the resulting failure has not been stored yet. @internal */
   readonly isLost: boolean;
   /** True if the job was canceled after it started, and its worker has not yet recorded that it stopped. @internal */
@@ -169,7 +164,6 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
     worker: status === 'running' ? (record?.worker ?? null) : null,
     isSent: record?.isSent ?? true,
     isResumeSent: record?.isResumeSent === true,
-    isResumeMissed: status === 'paused' && facts.isShelved && record?.isUnpaused === true,
     isLost: isLost(facts, status),
     isStopping: status === 'cancelled' && facts.isStarted,
     isLostStopping: status === 'cancelled' && facts.lost === 'gone',

@@ -7,7 +7,7 @@ import { lineageOf } from './lineage.ts';
 import type { ResultBase } from './result-base.ts';
 
 /**
- * Maximum nesting depth of a written tuple. Each parent adds a level, and Python and older celeriac releases can only
+ * Maximum nesting depth of a written tuple. Each parent adds a level, and Python can only
  * read a limited depth.
  */
 const MAX_WRITE_DEPTH = 200;

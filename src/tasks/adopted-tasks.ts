@@ -13,7 +13,7 @@ export class AdoptedTasks {
         throw new ConfigError(`celeriac_python_queues: queue "${queue}" needs a list of task names`);
       for (const task of tasks) this.#queuesOf(task).add(queue);
     }
-    // Earlier releases of `adopt` wrote only this setting, which has the tasks whose decorators have options.
+    // An app that has not run `adopt` may name Python's tasks only in this setting.
     for (const [task, options] of Object.entries(config.celeriacPythonTasks)) {
       const queues = this.#queuesOf(task);
       if (isObjectNotArray(options) && typeof options['queue'] === 'string') queues.add(options['queue']);

@@ -9,7 +9,7 @@ import type { Time } from '../sql/driver.ts';
 export interface ColumnZones {
   /** The zone in which Python writes the column on MySQL and SQLite. PostgreSQL uses the zone of the session. */
   readonly written: string;
-  /** Other zones that stored times may be in. UTC always counts, because earlier releases wrote it. */
+  /** Other zones that stored times may be in. UTC always counts, because rows of earlier formats are in it. */
   readonly others: readonly string[];
 }
 

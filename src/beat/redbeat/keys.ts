@@ -8,7 +8,7 @@ import { withCommand } from '../../util/values/command-advice.ts';
 
 /**
  * Every beat can read a `standard` entry. An `extended` entry is a crontab with a time zone or the last day of the month,
- * which Python's redbeat and earlier releases cannot read.
+ * which Python's redbeat cannot read.
  *
  * Each kind has its own schedule, statics and lock, so that other beats neither load nor delete extended entries, and
  * do not hold them up by owning the lock. Both kinds use the same hash, so a name is unique and keeps its last run.

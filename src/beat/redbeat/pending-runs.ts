@@ -1,7 +1,7 @@
 /**
  * Sends the runs that are recorded in Redis. The script that records a run also stores it as *pending*, until the broker
  * has confirmed its message. Any celeriac beat can finish a pending run, because the send's mark makes a repetition
- * harmless. Python's redbeat and earlier releases see only that the run is recorded, so they never repeat it.
+ * harmless. Python's redbeat sees only that the run is recorded, so it never repeats it.
  */
 import { MARK_SECONDS } from '../../broker/routing/send-marks.ts';
 import type { Logger } from '../../log.ts';

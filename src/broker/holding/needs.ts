@@ -1,7 +1,7 @@
 /**
  * Reads and writes the envelope member `celeriac_needs`: the task that a worker must have to run a message. A worker
  * adds it to a message that it leaves to others, if the `task` header does not say that, as in a `map` or in protocol 1.
- * Fetches can then skip the message without decoding it. Kombu and earlier releases ignore the member.
+ * Fetches can then skip the message without decoding it. Kombu ignores the member.
  *
  * It is the first member after the position, so that scripts find it without a search. Mirrors lua/needs.lua.
  */

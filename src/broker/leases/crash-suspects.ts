@@ -3,8 +3,8 @@
  * that was deliberately running alone (worker/gates/crash-isolation.ts) is the cause, and so is a message that was
  * being decoded (worker/consumer/decode-guard.ts). Otherwise every task that may have been running is suspected.
  *
- * No message is suspected if the worker was shutting down, or if it does not store its state (celeriac 0.1.0, `celeriac
- * migrate`).
+ * No message is suspected if the worker was shutting down, or if it does not store its state (`celeriac migrate`, and
+ * the first formats).
  */
 import { addCrash, type ChangeCrashes } from '../../protocol/crashes.ts';
 

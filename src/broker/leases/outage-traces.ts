@@ -25,7 +25,7 @@ interface Renewal {
   readonly instance: string;
   readonly at: number;
   readonly leaseSeconds: number;
-  /** Empty if the process is of an earlier release, or may not run INFO. */
+  /** Empty if the process may not run INFO, or the trace has an earlier format. */
   readonly serverId: string;
   /** The start and end of the last period in which the process let its lease expire. */
   readonly gap: readonly number[];

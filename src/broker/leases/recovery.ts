@@ -53,7 +53,7 @@ export interface MemberRecord extends RunState {
   readonly queues: string;
   /** JSON array of the worker's temporary bindings, each as [full key of the binding set, set member]. */
   readonly bindings: string;
-  /** The layout of its keys (base/settings.ts). Releases up to 1.3.0 record none. */
+  /** The layout of its keys (base/settings.ts). Formats before 9 have none. */
   readonly layout: string;
 }
 

@@ -1,9 +1,9 @@
 -- The records in `unsorted:<queue>`. Each stands for a `keepOrder` message whose key no worker has passed to the limits
 -- yet. Its score is the message's position, and its member names the worker process that took the message last.
 --
--- Earlier releases share that set, so a record's priority step is in another one, `unsorted-steps:<queue>`. Its members
--- are labels, `<step> <position>`, which all have the score 0 and so are sorted as text. Earlier releases write records
--- without a label, and delete a record without deleting its label.
+-- A record's priority step is in another set, `unsorted-steps:<queue>`. Its members are labels, `<step> <position>`,
+-- which all have the score 0 and so are sorted as text. In earlier formats, a record can lack its label, and a label
+-- can outlast its record.
 
 --- @include "broker/lua/keys.lua"
 --- @include "broker/lua/positions.lua"

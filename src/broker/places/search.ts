@@ -112,7 +112,7 @@ export class Search {
   }
 
   /**
-   * Yields the messages that workers have popped into their private lists (`inbox`, or `aside` in earlier releases),
+   * Yields the messages that workers have popped into their private lists (`inbox`, or `aside` in the first formats),
    * but not moved into `unacked` yet. These lists contain only a few messages, briefly, so they are read without
    * paging.
    */
@@ -200,7 +200,7 @@ export class Search {
 }
 
 /**
- * Parses an item of an `aside` list, where earlier celeriac releases kept unvalidated messages. Its format is `<byte
+ * Parses an item of an `aside` list, where the first formats keep unvalidated messages. Its format is `<byte
  * length of the list key>:<list key><message>`.
  */
 function splitAsideEntry(entry: string): { list: string; raw: string } {

@@ -20,7 +20,7 @@ export function spellOutNone(settings: Options, name = SETTING): Options {
 
 /**
  * Returns the adoption as it is written, with a note if the check is off. The hashes for `--check` are taken without this
- * step, so that those of earlier releases still match.
+ * step, because it depends on the present settings.json.
  *
  * @param earlier - the present settings.json. It keeps its null, because its workers check, and must not stop doing so.
  */

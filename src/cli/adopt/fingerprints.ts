@@ -6,19 +6,6 @@ import { inStableOrder } from './stable-order.ts';
 
 export type Fingerprints = Readonly<Record<string, string>>;
 
-export interface RecordedApp {
-  /** Absent if the file was written by a release that did not record `LATER_SUBJECTS`. */
-  readonly version?: number;
-  readonly python: Fingerprints;
-}
-
-/** Earlier versions hashed each value in Python's order. */
-export const LOCK_VERSION = 3;
-
-/** The subjects that a lock file without a version lacks. That does not mean that the Python app has changed. */
-const LATER_SUBJECTS =
-  /^the (?:list of blockers|setting (?:celeriac_(?:python_(?:queues|beat_schedule)|django_database_timezone|database_result_format)|redbeat_.*))$/u;
-
 /** The findings that are compared. The others depend on the environment, or follow from the settings or tasks. */
 const NOT_CARRIED_OVER = /^(?:backend|base|bootstep|errback|lock|serializer|signal|router?|setting|option)$/u;
 const BLOCKERS = /^(?:table|tenant|store|health)$/u;
@@ -29,8 +16,6 @@ export function fingerprint(text: string): string {
 }
 
 export const taskSubject = (name: string): string => `the task ${name}`;
-
-export const isOutdated = ({ version = 1 }: RecordedApp): boolean => version < LOCK_VERSION;
 
 /** Returns the hashes of the app's parts, by the subject under which `--check` reports a change. */
 export function appFingerprints(adoption: Adoption): Fingerprints {
@@ -49,26 +34,12 @@ export function appFingerprints(adoption: Adoption): Fingerprints {
 }
 
 /** Returns the subjects that differ from the recorded ones, each with the words for its change. */
-export function changedSubjects(recorded: RecordedApp, adoption: Adoption): Map<string, string> {
-  const { version, python: before } = recorded;
-  const now = isOutdated(recorded)
-    ? hashParts(version === undefined ? asFirstRecorded(adoption) : adoption)
-    : appFingerprints(adoption);
-  const changed = Object.keys({ ...before, ...now }).filter(
-    (subject) => before[subject] !== now[subject] && !(version === undefined && LATER_SUBJECTS.test(subject)),
-  );
+export function changedSubjects(before: Fingerprints, adoption: Adoption): Map<string, string> {
+  const now = appFingerprints(adoption);
+  const changed = Object.keys({ ...before, ...now }).filter((subject) => before[subject] !== now[subject]);
   return new Map(
     changed.map((subject) => [subject, subject in before ? (subject in now ? 'has changed' : 'is gone') : 'is new']),
   );
-}
-
-/** Removes from the tasks what a lock file without a version did not record. */
-function asFirstRecorded(adoption: Adoption): Adoption {
-  const tasks = adoption.tasks.map((task) => ({
-    ...task,
-    parameters: task.parameters.map(({ isPositionalOnly: _, ...parameter }) => parameter),
-  }));
-  return { ...adoption, tasks };
 }
 
 /**

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Adoption } from './settings.ts';
-import { skeletons, UNTRANSLATED, type Outline, type Skeleton } from './skeleton.ts';
+import { skeletons, type Outline, type Skeleton } from './skeleton.ts';
 
 export interface MovedTask extends Skeleton {
   readonly name: string;
@@ -73,7 +73,7 @@ export function filesInMoved(folder: string, pattern: RegExp): string[] {
 /** Returns one phrase for each difference. */
 export function outlineChanges(before: Outline, now: Outline): string[] {
   return Object.keys({ ...before, ...now })
-    .filter((part) => before[part] !== now[part] && (part !== UNTRANSLATED || part in before))
+    .filter((part) => before[part] !== now[part])
     .map((part) => `${part} was ${before[part] ?? 'not set'}, and is now ${now[part] ?? 'not set'}`);
 }
 

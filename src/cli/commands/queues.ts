@@ -81,7 +81,7 @@ function* pauseLines({ queue, wasPaused, confirmed, told, unconfirmed, silent }:
     yield `Not notified, because they do not reply: ${silent.join(', ')}. If one of them is running, pause again.`;
   if (confirmed.length + told.length + unconfirmed.length === 0 && !wasPaused)
     yield 'No worker consumes this queue now. Is its name right?';
-  yield 'A Python worker or an older celeriac worker that starts or restarts does not know of the pause.';
+  yield 'A Python worker that starts or restarts does not know of the pause.';
 }
 
 function* resumeLines({ queue, wasPaused, confirmed, told }: PauseReport): Generator<string> {

@@ -21,7 +21,7 @@ export interface Gap {
 export interface Chunk {
   readonly changes: readonly Change[];
   readonly gaps: readonly Gap[];
-  /** The setting with which `changes` were masked. Absent in the chunks of earlier releases. */
+  /** The setting with which `changes` were masked. Absent in the first form of a chunk, which is not masked. */
   readonly secretNames?: SecretNames;
   /** In the stream of failures: whole tasks, which replace earlier copies. */
   readonly failed?: readonly TaskRecord[];

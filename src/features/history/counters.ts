@@ -30,11 +30,7 @@ export interface MinuteCounts {
   readonly runSeconds: number | null;
 }
 
-/**
- * Earlier releases count the starts as `waits`. Their `waitMs` is not read, because it leaves out the time in the
- * queue.
- */
-type Counter = Occurrence['kind'] | 'runUs' | 'waitedMs' | 'waits';
+type Counter = Occurrence['kind'] | 'runUs' | 'waitedMs';
 
 /** Converts what has happened to tasks to increments of the per-minute counters. */
 export function incrementsOf(occurrences: readonly Occurrence[]): Increment[] {
@@ -70,7 +66,7 @@ export async function readCounters(
       failed: sum('failed'),
       retried: sum('retried'),
       waitSeconds: sum('waited') === 0 ? null : sum('waitedMs') / sum('waited') / 1000,
-      withoutWait: Math.max(0, sum('started') + sum('waits') - sum('waited')),
+      withoutWait: Math.max(0, sum('started') - sum('waited')),
       runSeconds: sum('succeeded') === 0 ? null : sum('runUs') / sum('succeeded') / 1e6,
     };
   });

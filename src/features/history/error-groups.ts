@@ -43,7 +43,7 @@ export function errorPatternOf({ exception = UNKNOWN_ERROR }: TaskRecord): strin
 
 const typeOf = ({ exception = '' }: TaskRecord): string => TYPE.exec(exception)?.[1] ?? UNKNOWN_ERROR;
 
-/** Earlier releases stored no origin. */
+/** Format 3 stores no origin. */
 function originOfTask({ origin, traceback }: TaskRecord): ErrorOrigin | undefined {
   return origin ?? (traceback === undefined ? undefined : originOf(traceback));
 }

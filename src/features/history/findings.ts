@@ -1,6 +1,6 @@
 /**
- * Stores the task states that no event has reported. They have a stream of their own, because earlier releases do not
- * know these states, and must be stored because their evidence passes: results expire, and workers leave.
+ * Stores the task states that no event has reported. They must be stored because their evidence passes: results expire,
+ * and workers leave.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { RedisPort } from '../../redis/base/port.ts';

@@ -144,7 +144,7 @@ export type Change = readonly [
   worker: string,
   /** With `isSuspended`, the change is no start, but the end of that worker's last run. `field` names its message. */
   facts?: TaskFacts & { readonly isSuspended?: true; readonly field?: string },
-  /** Marks the start of a run that continues a suspended one. Earlier releases would copy a fact into the record. */
+  /** Marks the start of a run that continues a suspended one. It is no fact, because facts are copied into the record. */
   cause?: 'woken',
 ];
 

@@ -77,18 +77,9 @@ export class RecordedTasks {
     for (const [id, { record }] of this.#failed) if (!this.#tasks.has(id)) yield record;
   }
 
-  /**
-   * Returns what the stream of failures lacks, because a manager of an earlier release recorded only the events: newer
-   * failures, oldest first, and the ids of tasks that have run again.
-   */
-  uncopied(): { failed: TaskRecord[]; resolved: string[] } {
-    const copiedUntilMs = [...this.#failed.values()].at(-1)?.entryMs ?? 0;
-    const [failed, resolved]: [TaskRecord[], string[]] = [[], []];
-    for (const [id, { record, entryMs }] of this.#tasks) {
-      if (record.state === 'FAILURE' && entryMs > copiedUntilMs) failed.push(record);
-      else if (record.state !== 'FAILURE' && entryMs > (this.#failed.get(id)?.entryMs ?? Infinity)) resolved.push(id);
-    }
-    return { failed, resolved };
+  /** Returns the failures to copy from the events of format 3, oldest first. The first copy marks that as done. */
+  uncopied(): TaskRecord[] {
+    return this.#failed.size > 0 ? [] : [...this].filter(({ state }) => state === 'FAILURE');
   }
 
   /** Reads the new stream entries. Must not be called concurrently. */
@@ -130,7 +121,7 @@ export class RecordedTasks {
     }
   }
 
-  /** False if the chunk was recorded by an earlier release, or before a name was added to `celeriac_secret_names`. */
+  /** False if the chunk has no masks, or was recorded before a name was added to `celeriac_secret_names`. */
   #isMasked({ secretNames }: Chunk): boolean {
     return secretNames !== undefined && this.#secretNames.every((name) => secretNames.includes(name));
   }

@@ -56,7 +56,7 @@ interface Term {
 
 const WRITE_EVERY_MS = 250;
 const SAMPLE_EVERY_MS = 5000;
-/** Maximum number of failures in one write, of those that an earlier release has recorded. */
+/** Maximum number of failures in one write of `catchUp`. */
 const CHUNK_FAILURES = 500;
 const LEASE_MS = 10_000;
 /**
@@ -261,17 +261,16 @@ function failuresOf({ failureBounds }: Term, failed: readonly TaskRecord[], reso
   return { chunk, tasks: failed.length, bounds: failureBounds };
 }
 
-/** Yields the writes that copy the failures which a manager of an earlier release has recorded only as events. */
+/** Yields the writes that migrate format 3, which has its failures only among the events. */
 function* catchUp(
   term: Term,
   recorded: RecordedTasks,
 ): Generator<Omit<Recording, 'token' | 'number' | 'leaseMs' | 'untilMs'>> {
-  const { failed: all, resolved } = recorded.uncopied();
-  const failed = all.slice(-term.failureBounds.tasks);
-  while (failed.length + resolved.length > 0) {
+  const failed = recorded.uncopied().slice(-term.failureBounds.tasks);
+  while (failed.length > 0) {
     yield {
       events: { chunk: null, tasks: 0, bounds: term.bounds },
-      failures: failuresOf(term, failed.splice(0, CHUNK_FAILURES), resolved.splice(0)),
+      failures: failuresOf(term, failed.splice(0, CHUNK_FAILURES), []),
       increments: [],
       replacements: [],
     };

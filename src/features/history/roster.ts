@@ -126,9 +126,9 @@ export function senderOf(
   return started.findLast(({ leftByMs }) => leftByMs === null || atMs <= leftByMs) ?? started.at(-1);
 }
 
-/** A manager of an earlier release updates a task's note and leaves its reason, so a note that it may have written wins. */
+/** The first form of a verdict has only the note. */
 function withReason(task: UnfinishedTask): UnfinishedTask {
-  return { ...task, reason: task.note === null ? undefined : (reasonOfNote(task.note) ?? task.reason) };
+  return { ...task, reason: task.reason ?? reasonOfNote(task.note) };
 }
 
 function parseProcess(json: string): WorkerProcess | null {

@@ -72,7 +72,7 @@ export class Tracker {
     for (const change of changes) {
       const [id, state, atMs, , facts, cause] = change;
       const known = changed.get(id) ?? this.#take(id);
-      // A suspension and the start after it belong to one attempt. Workers of release 1.2.0 do not mark that start.
+      // A suspension and the start after it belong to one attempt. The events of format 7 do not mark that start.
       const isSameAttempt =
         state === 'STARTED' &&
         (facts?.isSuspended === true || cause === 'woken' || known?.record.reason === 'suspended');

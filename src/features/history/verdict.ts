@@ -1,6 +1,6 @@
 /**
- * A task's state with the reason for it. Code compares the reason, and people read the note. Both are stored, because
- * earlier releases know only the note. Before you reword one, keep its released wording for `reasonOfNote`.
+ * A task's state with the reason for it. Code compares the reason, and people read the note. Both are stored, but
+ * the first form of a verdict has only the note. Before you reword one, keep its stored wording for `reasonOfNote`.
  */
 const NOTES = {
   stored: 'The result backend has this state.',
@@ -39,7 +39,7 @@ export function explained(reason: StateReason, worker: string | null = null): { 
   return { reason, note: NOTES[reason].replace('{worker}', () => worker ?? '') };
 }
 
-/** Returns the reason of a note that an earlier release has stored. */
+/** Returns the reason of a note that was stored without one. */
 export function reasonOfNote(note: string | null): StateReason | undefined {
   const found = PATTERNS.find(([, start = '', end = '']) => note?.startsWith(start) === true && note.endsWith(end));
   return found?.[0] as StateReason | undefined;

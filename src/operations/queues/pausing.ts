@@ -1,6 +1,6 @@
 /**
  * Pauses and resumes queues. The pause is stored in Redis first, so it also applies to celeriac workers that start
- * later. Running celeriac workers confirm it (worker/queue-pauses.ts). Python workers and older celeriac releases only
+ * later. Running celeriac workers confirm it (worker/queue-pauses.ts). Python workers only
  * understand `cancel_consumer`. The stored pause lists those workers, so that resuming sends `add_consumer` only to
  * them.
  */
@@ -73,7 +73,7 @@ export async function resumeQueue(
   const store = new PausedQueues(ports.redis, ports.settings.keys);
   const pause = await store.get(queue);
   if (pause === null) return { queue, wasPaused: false, confirmed: [], told: [], unconfirmed: [], silent: [] };
-  // The pause stored in Redis lists the workers (Python or older celeriac) that were told `cancel_consumer`. Send them
+  // The pause stored in Redis lists the Python workers that were told `cancel_consumer`. Send them
   // `add_consumer` before deleting it, so that the list is still there for another attempt if this one fails halfway.
   const others = await addConsumers(await Fleet.open(ports, Math.min(timeout, REPLY_TIMEOUT_SECONDS)), pause);
   await store.delete(queue);

@@ -15,7 +15,7 @@ const MAX_TASKS_PER_TURN = 5000;
 export class SuspendedTasks {
   readonly #ports: OperationsPorts;
   readonly #reportedField: (id: string) => string | undefined;
-  /** The fields that a search has found, because an event was missed or came from release 1.2.0. */
+  /** The fields that a search has found, because an event was missed or has format 7. */
   readonly #foundFields = new Map<string, string>();
   /** The suspended tasks by id. The order is that of their turns. */
   readonly #tasks = new Map<string, TaskRecord>();

@@ -169,7 +169,7 @@ export class WorkflowSearch {
     for (const { taskId, taskName: name, groupId, relation, followers } of all) {
       graph.add({ id: taskId, name, groupId });
       for (const follower of followers) graph.add(follower);
-      // Workers of earlier releases list no followers.
+      // A worker lists only the first followers.
       if (relation !== null && !followers.some((follower) => follower.id === id) && graph.nodes.has(id))
         graph.add({ id, after: [taskId], bodyOf: relation === 'chord' ? groupId : null });
     }

@@ -135,7 +135,7 @@ test("the cursor of an incomplete scan does not reveal another user's job id, an
   expect(await listed({ userId: 'eve', status: 'completed' }, 100)).toEqual(['eves']);
 });
 
-test('jobs can be listed by task name, including jobs that release 0.1.0 indexed', async () => {
+test('jobs can be listed by task name, including jobs of format 1', async () => {
   const ids = ['by-us', 'by-older'];
   for (const id of ids) await port.command('SET', store.keys.meta(id), '{"task_name": "reports.new"}');
   await store.index.put(ids.map((id) => ({ ...entry(id, 1000), taskName: 'reports.new' })));

@@ -287,17 +287,6 @@ test('a job that is resumed while it is still pausing continues under the same i
   expect(await app.asyncResult(id).get({ timeout: 60 })).toBe('ran on');
 });
 
-test('the manager resumes a job that an older worker paused although the pause had been withdrawn', async () => {
-  const id = randomUUID();
-  await port.command('SET', `job:pause:${id}`, '1');
-  await app.sendTask('jobs.steps', { taskId: id, args: ['missed', 3], headers: { metadata: {} } });
-  await until('it to be held', async () => (await manager.findJob(id))?.state === 'PAUSED');
-  // An older worker would have left this flag in place.
-  await port.command('HSET', `celeriac:job:${id}`, 'unpaused', '1');
-  await untilStatus(id, 'completed');
-  expect(await length('done:missed')).toBe(3);
-});
-
 test('a corrupt job that cannot be resumed does not block the resume of other jobs', async () => {
   const [sound, damaged] = ['sound', 'damaged'].map((name) => `${name}-${randomUUID()}`) as [string, string];
   // The manager checks the newer job first.
@@ -306,10 +295,11 @@ test('a corrupt job that cannot be resumed does not block the resume of other jo
     await app.sendTask('jobs.steps', { taskId: id, args: [id, 3], headers: { metadata: {} } });
     await until('it to be held', async () => (await manager.findJob(id))?.state === 'PAUSED');
   }
-  await port.command('HSET', `celeriac:job:${damaged}`, 'message', 'no message', 'unpaused', '1');
-  await port.command('HSET', `celeriac:job:${sound}`, 'unpaused', '1');
+  await port.command('HSET', `celeriac:job:${damaged}`, 'message', 'no message');
+  // A manager has named their successors, and died before it sent them.
+  for (const id of [damaged, sound]) await port.command('HSET', `celeriac:job:${id}`, 'resumed_as', `next-${id}`);
   await untilStatus(sound, 'completed');
-  expect((await manager.getJob(damaged)).status).toBe('paused');
+  expect(await manager.findJob(`next-${damaged}`)).toBeNull();
 });
 
 test('a job that is cancelled while it is pausing stays cancelled, and fails its chord', async () => {

@@ -8,6 +8,7 @@ import { STANDARD_KEYS as keys } from '../../../src/features/jobs/store/format/k
 import { InputError, type Celeriac, type JobManager, type JobQuery } from '../../../src/index.ts';
 import { useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
+import { indexEntryOf } from '../../../src/manager/job.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
@@ -107,7 +108,7 @@ describe('a list by waits', () => {
     expect(await listed({ waitsFor: 'value' })).toEqual([resumed]);
   });
 
-  test('is right although a worker that does not know the index has changed the waits', async () => {
+  test('is right for records whose waits the index does not have', async () => {
     await work();
     await Promise.all([ask('a', ['old']), ask('b', ['old']), ask('c', ['expired'])]);
     const name = 'new "é"';
@@ -116,6 +117,9 @@ describe('a list by waits', () => {
     await app.broker.command('HSET', keys.record('b'), 'waiting', '{"steps": [damaged');
     expect(await listed({ waitsFor: 'sleep' })).toEqual(['a']);
     await app.broker.command('DEL', keys.index('step', name));
+    // The migration has run, so only a new entry of the job, as after an import, restores the set.
+    expect(await listed({ waitingStep: name })).toEqual([]);
+    await (await manager.parts()).store.index.put([indexEntryOf(await manager.getJob('a'))]);
     expect(await listed({ waitingStep: name })).toEqual(['a']);
     expect(await listed({ waitsFor: 'value', waitingStep: 'old' })).toEqual([]);
     expect(await waitSets()).toEqual(['step:expired', `step:${name}`, 'waits:sleep', 'waits:value']);

@@ -49,7 +49,7 @@ test('an open step lasts until now, unless its job has failed', () => {
   });
 });
 
-test('the steps of older workers have no bars', () => {
+test('steps without a start have no bars', () => {
   expect(timeline([step('old')])).toMatchObject({ rows: [{ startMs: null, seconds: 1 }], fromMs: Infinity });
 });
 

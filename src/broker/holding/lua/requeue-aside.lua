@@ -1,4 +1,4 @@
--- Requeues the messages in an aside list at the front of their source lists. Workers of earlier releases kept messages
+-- Requeues the messages in an aside list at the front of their source lists. The first formats keep messages
 -- there until they had validated them. Each item has the format `<length of key>:<key of list><message>`.
 --
 -- KEYS  1 aside

@@ -12,8 +12,8 @@ for i = 2, #KEYS do
   local key = KEYS[i]
   local due_at = redis.call('ZSCORE', expiry_key, key)
   if due_at and tonumber(due_at) <= now_seconds then
-    -- This release gives the listed keys no TTL while workers run. If one has a TTL anyway (celeriac 0.1.0 workers set
-    -- one on some of them), it may still be needed, so leave its deletion to Redis.
+    -- The listed keys get no TTL while workers run. If one has a TTL anyway (some have in the first
+    -- formats), it may still be needed, so leave its deletion to Redis.
     if redis.call('TTL', key) == -1 then redis.call('UNLINK', key) end
     redis.call('ZREM', expiry_key, key)
     is_stuck = false

@@ -29,7 +29,7 @@ end
 -- ARGV  1 instance, 2 lease in seconds
 --
 -- These keys must not have a TTL. Redis could evict them at maxmemory, and a dead worker's messages could then not be
--- recovered. celeriac 0.1.0 workers set a TTL on each renewal, which PERSIST removes.
+-- recovered. They have one in the first formats, which PERSIST removes.
 local function write_lease(first_consumers)
   local members_key, member_key, answers_key, expiry_key = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
   local instance, end_seconds = ARGV[1], now_seconds + tonumber(ARGV[2])

@@ -19,7 +19,7 @@ if redis.call('EXISTS', parked_key) == 0 then
 end
 local layout = redis.call('HGET', layouts_key, queue)
 if layout then return layout == ARGV[2] and 1 or 0 end
--- 1.3.0 records no layout. A caller with another `unacked` would take the messages for gone, and drop them from the set.
+-- Format 8 has no layout. A caller with another `unacked` would take the messages for gone, and drop them from the set.
 for _, score in ipairs(redis.call('ZMSCORE', index_key, unpack(redis.call('ZRANGE', parked_key, -100, -1)))) do
   if score then return 1 end
 end

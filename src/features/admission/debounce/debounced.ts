@@ -261,7 +261,7 @@ export class Debounced {
     return { id, listed: { lists, raw: message.raw } };
   }
 
-  /** False for a worker of an earlier release, which starts a call without closing its record. */
+  /** False for `celeriac migrate`, which passes a call on without closing its record. */
   async #closesRecords(instance: string): Promise<boolean> {
     return (await this.#redis.command('HEXISTS', this.#settings.keys.member(instance), 'debounce')) === 1;
   }

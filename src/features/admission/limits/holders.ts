@@ -6,7 +6,7 @@ import { COUNT_WAITING, READ_PERMITS, READ_RETAINED } from './scripts.ts';
 import { admissionKeys } from '../keys.ts';
 
 export interface PermitHolder {
-  /** Null if a worker of an earlier release has the permit, because it does not record the task. */
+  /** Null if the permit was stored in its first form, which does not name the task. */
   readonly taskId: string | null;
   /**
    * `running`: a live worker has the task. `reserved`: the permit is kept for a task that is not running. It is between

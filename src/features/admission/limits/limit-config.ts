@@ -82,15 +82,10 @@ export async function reopenWaitLists(
   await redis.command('PUBLISH', admissionKeys.opened(keys), '');
 }
 
-/** Ends the postponements of all keys of a limit. Those by workers of earlier releases are found by their wait lists. */
-async function liftPostponements(
-  redis: RedisPort,
-  keys: BrokerKeys,
-  queues: readonly string[],
-  name: string,
-): Promise<void> {
-  for (const set of [admissionKeys.postponed(keys), ...queues.map((queue) => keys.waitLists(queue))])
-    for await (const own of scanLimitKeys(redis, set, new Set([name]))) await LIFT_POSTPONED.run(redis, keys, own);
+/** Ends the postponements of all keys of a limit. */
+async function liftPostponements(redis: RedisPort, keys: BrokerKeys, name: string): Promise<void> {
+  for await (const own of scanLimitKeys(redis, admissionKeys.postponed(keys), new Set([name])))
+    await LIFT_POSTPONED.run(redis, keys, own);
 }
 
 /** Yields, page by page, the members of a sorted set that are limit keys of the limits with these names. */
@@ -167,7 +162,7 @@ export async function changeLimitConfig(
   const { given = '{}' } = before;
   const after = change === null ? (JSON.parse(given) as LimitConfig) : { ...before, ...change };
   await redis.command('HSET', admissionKeys.limits(keys), name, JSON.stringify({ ...after, given }));
-  if (change === null) await liftPostponements(redis, keys, queues, name);
+  if (change === null) await liftPostponements(redis, keys, name);
   await reopenWaitLists(redis, keys, queues, [name]);
   return true;
 }

@@ -99,7 +99,7 @@ export class Uniques {
         unseen.length === 0 ? null : await this.#places.count([...new Set(unseen.map(({ queue }) => queue))]);
       // `unseen` are calls that have a unique key but whose message is not in `unacked`: it is either queued or lost.
       // Searching a long queue is slow and would most likely find it. So search only if the queue is empty, or if the
-      // call is over a day old. The queue is '' in records of earlier releases, so only their age counts.
+      // call is over a day old. The queue is '' in the first form of a holder record, so only their age counts.
       const toSearch = unseen.filter(({ queue, isOld }) => isOld || (queue !== '' && counts?.get(queue)?.queued === 0));
       const exist = await this.#exist(toSearch);
       const missing = toSearch.filter((_, i) => exist[i] === false);

@@ -1,6 +1,6 @@
 /**
  * The time that the statistics cover. It is stored apart from the gaps of the event stream, which are trimmed with the
- * events, and which do not show when a manager of an earlier release recorded events but no statistics.
+ * events.
  */
 import type { RedisPort } from '../../../redis/base/port.ts';
 import type { Gap } from '../chunk.ts';

@@ -81,7 +81,7 @@ export class KeptJobs {
       await this.#store.redis.command('ZADD', this.#set, 'NX', ...ids.flatMap((id) => [checkedMs, id]));
   }
 
-  /** Adds all jobs with a status, because earlier releases and imports do not. */
+  /** Adds all jobs with a status, because imports and the formats before 8 lack them. */
   async adopt(status: JobStatus, checkedMs: number, signal: AbortSignal): Promise<void> {
     const { redis, keys } = this.#store;
     let cursor = '0';
@@ -97,7 +97,7 @@ export class KeptJobs {
     } while (cursor !== '0');
   }
 
-  /** Removes the TTLs that an earlier release or a Python manager has set. */
+  /** Removes the TTLs that a Python manager has set, or that a format before 8 has. */
   keep(jobs: readonly KeptJob[]): Promise<void> {
     const { keys } = this.#store;
     const keysOf = ({ id, record, isFlagged }: KeptJob): string[] => [

@@ -208,7 +208,7 @@ export class Upkeep {
     const isComing = async (): Promise<boolean> =>
       ((!isSent || last.meta !== null) && job.record?.hasEnded === false) || store.hasProgress(last.id);
     if (record === null ? await isComing() : !record.hasEnded) {
-      // A manager of an earlier release has not added the successor.
+      // After a resume in a format before 8, the successor is not yet among the kept jobs.
       if (isSent) await this.#kept.add([last.id], Date.now());
       return last.id;
     }

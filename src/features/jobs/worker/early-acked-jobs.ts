@@ -9,7 +9,7 @@ import type { WorkerState } from '../../../worker/request/state.ts';
 import { FIELD } from '../store/format/record.ts';
 import type { JobStore } from '../store/access/store.ts';
 
-/** The id of no worker. Every release treats a job with it as lost with its worker. */
+/** The id of no worker. A job with it counts as lost with its worker. */
 const NO_INSTANCE = '00000000-0000-7000-8000-000000000000';
 
 const DISOWN = defineScript({

@@ -2,7 +2,7 @@
  * Watches the runs that wait in `get()`. Such a run keeps its slot, so enough of them leave none for the tasks that they
  * wait for.
  *
- * Differs from Celery, whose `assert_will_not_block` (result.py, 5.6.3) refuses the call. Released programs make it.
+ * Differs from Celery, whose `assert_will_not_block` (result.py, 5.6.3) refuses the call.
  */
 import type { Logger } from '../../../log.ts';
 import { isBuiltinTask } from '../../../protocol/builtin-tasks.ts';

@@ -61,15 +61,6 @@ describe('fairBy under a concurrency limit', () => {
     expect(await drain(lines)).toEqual(['a2', 'b1', 'c1', 'a3', 'b2', 'a4', 'a5']);
     expect(await leftovers()).toEqual([]);
   });
-
-  test("a customer's remaining tasks start after a worker of an earlier release has taken the first one", async () => {
-    const lines = await open({ api: { concurrency: 1 } });
-    for (const field of ['a1', 'a2', 'a3', 'a4']) await stand(lines, redis, field, of('a'));
-    await drain(lines, 1);
-    await redis.command('LPOP', keys.waitList('celery', 'api'));
-    await lines.maintain();
-    expect(await drain(lines)).toEqual(['a3', 'a4']);
-  });
 });
 
 test('a new message does not overtake one from the wait list if both replies arrive together', async () => {

@@ -83,7 +83,7 @@ test('why does not guess what holds back a message that names no task', async ()
 
 test.each([
   ['a worker is replaced', true],
-  ['a worker of an earlier release is left there', false],
+  ['a process that runs no tasks is left there', false],
 ])('a debounced call in the inbox of %s', async (_, closesRecords) => {
   const app = open();
   const index = app.task('index', (note: string) => note);

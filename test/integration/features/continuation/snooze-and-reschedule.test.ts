@@ -141,10 +141,8 @@ test('why and inspect limits show the end of a postponement, and a reset lifts i
   const limit = (what: string, value?: string) =>
     app.control.broadcast('limit', { name: 'lifted', what, value }, { reply: true, limit: 2, timeout: 60 });
   const before = Date.now();
-  for (const key of ['busy', 'idle', 'unlisted']) await waiting(send('lifted', [key, [600]]));
-  // A worker of an earlier release does not list its postponement.
-  await app.broker.command('ZREM', 'celeriac:postponed', 'lifted:unlisted');
-  const ids = [await limited(send('lifted', ['busy'])), await limited(send('lifted', ['unlisted']))];
+  for (const key of ['busy', 'idle']) await waiting(send('lifted', [key, [600]]));
+  const ids = [await limited(send('lifted', ['busy']))];
 
   const { waitsFor, summary, advice } = await app.why(String(ids[0]));
   const end = waitsFor?.kind === 'limit' ? waitsFor.postponedUntil : undefined;
@@ -152,7 +150,7 @@ test('why and inspect limits show the end of a postponement, and a reset lifts i
   expect(Number(end) - 600_000).toBeLessThanOrEqual(Date.now());
   expect(summary).toContain(`of key "busy" (rate 1000/s, postponed by a snooze until ${end?.toISOString()})`);
   expect(advice).toContain('celeriac control limit lifted reset');
-  const ends = { busy: end?.toISOString(), idle: expect.any(String), unlisted: expect.any(String) };
+  const ends = { busy: end?.toISOString(), idle: expect.any(String) };
   expect(await statsOf()).toMatchObject({ postponed_until: ends });
   const api = await startJobApi(url);
   const shown = { key: 'busy', postponed_until: end?.toISOString() };

@@ -6,7 +6,7 @@ import { typeIncluding } from '../../../../src/cli/adopt/default-types.ts';
 import { outlineChanges } from '../../../../src/cli/adopt/moved-tasks.ts';
 import type { PythonTask } from '../../../../src/cli/adopt/python-app.ts';
 import { adopt } from '../../../../src/cli/adopt/settings.ts';
-import { skeletons, UNTRANSLATED } from '../../../../src/cli/adopt/skeleton.ts';
+import { skeletons } from '../../../../src/cli/adopt/skeleton.ts';
 import { identifier, isGlobal, literal } from '../../../../src/cli/adopt/typescript.ts';
 
 test('adopt knows each global of Node.js that a generated name could hide', () => {
@@ -29,10 +29,9 @@ test.each<[string, unknown, string]>([
   expect(typeIncluding(type, value)).toBe(type + added);
 });
 
-test('a new untranslated option outdates a moved task, unless the lock file has no such list', () => {
-  const now = { [UNTRANSLATED]: 'pydantic' };
-  expect(outlineChanges({ [UNTRANSLATED]: 'none' }, now)).toHaveLength(1);
-  expect(outlineChanges({}, now)).toEqual([]);
+test('a new untranslated option outdates a moved task', () => {
+  const part = 'the list of untranslated options';
+  expect(outlineChanges({ [part]: 'none' }, { [part]: 'pydantic' })).toEqual([`${part} was none, and is now pydantic`]);
 });
 
 test.each<[Record<string, unknown>, boolean]>([

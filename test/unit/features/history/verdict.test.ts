@@ -80,10 +80,3 @@ test("a task's stored reason code is read unchanged even if its explanation text
   const fields = { reason: 'purged', note: 'Other words.' };
   expect([await readFinding(fields), await readRosterTask(fields)]).toMatchObject([fields, fields]);
 });
-
-test("a stale reason code in a worker's task list is corrected from the newer text that an earlier release wrote", async () => {
-  expect(await readRosterTask({ reason: 'worker-died', note: 'It was sent again.' })).toMatchObject({
-    reason: 'resent',
-  });
-  expect(await readRosterTask({ reason: 'worker-died', note: null })).toEqual({ note: null });
-});

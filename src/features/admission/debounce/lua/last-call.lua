@@ -16,8 +16,8 @@ local function read_call()
   }
 end
 
--- Returns the record, or nil if there is none. `since` is the time of the first call in the series. Earlier releases
--- overwrite only `id`, `tag`, `since` and `due`, so the other fields count only if `of` is the present tag.
+-- Returns the record, or nil if there is none. `since` is the time of the first call in the series. The first form of
+-- the record has only `id`, `tag`, `since` and `due`, so the other fields count only if `of` is the present tag.
 local function read_record(default_queue)
   local id, tag, since, of, queue, closed, sender, number, at, pinned = unpack(
     redis.call('HMGET', KEYS[1], 'id', 'tag', 'since', 'of', 'queue', 'closed', 'sender', 'number', 'at', 'pinned')

@@ -145,7 +145,7 @@ local function undo_start(ledger, limit_key, start)
 end
 
 -- Lets the rate limit allow no start for this many seconds. It moves `peak`, because `counter_of` would correct a
--- distant `due`, in earlier releases too. `due` changes just enough that `undo_start` cannot revert this.
+-- distant `due`. `due` changes just enough that `undo_start` cannot revert this.
 local function postpone_start(ledger, limit_key, seconds)
   local counter = counter_of(ledger, limit_key)
   counter.peak = math.max(counter.peak, ledger.now + seconds + counter.limit.tolerance)

@@ -12,7 +12,7 @@
 --- @include "redis/lua/full-memory.lua"
 
 local index_key, waiting_key, wait_lists_key, backlog_key, queue = KEYS[1], KEYS[2], KEYS[3], KEYS[4], ARGV[2]
-local PAGE, MAX_SCAN_LENGTH = 500, 200
+local PAGE = 500
 allow_when_full(waiting_key)
 local ledger = open_ledger(ARGV[1], ARGV[3])
 
@@ -26,27 +26,10 @@ for i = 1, #old, 2 do
   end
 end
 
-local leaders = {}
-
--- With `fairBy`, a limit's wait list has one message per `fairBy` value (such as a tenant). That value's other messages
--- wait in the list `overflow`, and one moves up each time the value's message leaves the wait list.
--- Returns true if the wait list has that message. If not, `overflow` is stuck: workers of earlier releases remove the
--- message without moving up the next. Long wait lists are not searched and count as having it.
-local function has_leader(overflow, limit_key)
-  if not leaders[limit_key] then
-    local items = redis.call('LRANGE', key_wait_list(ledger.prefix, queue, limit_key), 0, MAX_SCAN_LENGTH - 1)
-    leaders[limit_key] = { is_long = #items == MAX_SCAN_LENGTH }
-    for _, packed in ipairs(items) do
-      leaders[limit_key][overflow_name(decode_item(packed), limit_key) or ''] = true
-    end
-  end
-  return leaders[limit_key].is_long or leaders[limit_key][overflow]
-end
-
 local has_opened = 0
 for _, name in ipairs(redis.call('ZRANDMEMBER', wait_lists_key, 100)) do
-  local limit_key = parent_limit_of(name)
-  if not (limit_key and has_leader(name, limit_key)) and reopen(ledger, queue, { name }) then has_opened = 1 end
+  -- An overflow list is always marked as blocked, because its messages pass through the limit's wait list.
+  if not parent_limit_of(name) and reopen(ledger, queue, { name }) then has_opened = 1 end
 end
 local is_short = sync_backlog(backlog_key, waiting_key, ARGV[4] == '1')
 return { (#old == PAGE * 2 or is_short) and 1 or 0, has_opened }

@@ -5,7 +5,7 @@
 --                     Those that wait for their ETA have a position in the future, and hold up nothing until then.
 --
 -- An item's position is that of its message (broker/lua/positions.lua). If the message has none, it is the time of the
--- item's admission, or 0 if the task was delivered before and so comes first. An item of an earlier release has no
+-- item's admission, or 0 if the task was delivered before and so comes first. An item of a format before 4 has no
 -- position, and counts as older than all numbered ones.
 
 --- @include "broker/lua/unsorted.lua"

@@ -8,10 +8,6 @@ local function postponed_until(ledger, limit_key)
   local counter = counter_of(ledger, limit_key)
   if not counter.limit.interval then return nil end
   local listed = tonumber(redis.call('ZSCORE', key_postponed(ledger.prefix), limit_key)) or 0
-  local opens = counter.peak - counter.limit.tolerance
-  -- Workers of earlier releases do not list a postponement. It shows by a wait that the rate cannot have caused.
-  local is_beyond_rate = opens > ledger.now + counter.limit.interval * (1 + STRICT_SLACK) + MAX_LATENESS
-  if is_beyond_rate then return opens end
   -- A change of the rate may have ended a listed one.
   return listed > ledger.soon and counter.peak >= listed - 0.001 and listed or nil
 end

@@ -1,4 +1,4 @@
--- Encodes and decodes the records that limits store. Workers of earlier releases read and write the same records, so
+-- Encodes and decodes the records that limits store. The records outlast an upgrade and a rollback, so
 -- the stored layouts are fixed, and any field except the limit keys may be missing. Only this file knows the layouts.
 
 -- An item stands for a message in a wait list.
@@ -8,7 +8,7 @@
 --   ordered     the limit key that has `keepOrder`, if any
 --   task, id    the task's name and id
 --   position    see order.lua
---   step        the message's priority step. Earlier releases set it only with `keepOrder`
+--   step        the message's priority step. Formats before 6 have it only with `keepOrder`
 --   is_first    true if it joined its list at the front, where it stays ahead of all priorities
 --   expires     Unix seconds
 local function encode_item(item)

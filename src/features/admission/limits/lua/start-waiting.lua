@@ -47,7 +47,7 @@ local function leave_waiting(field) page.left[#page.left + 1], page.has_left[fie
 
 local function has_budget() return count < worker.maxCount and bytes < worker.maxBytes and examined < MAX_EXAMINED end
 
--- Returns the task name of a waiting message. Earlier releases did not store the name in the wait list's item, so it is
+-- Returns the task name of a waiting message. The first form of a wait list's item lacks the name, so it is
 -- then extracted from the message's JSON in `unacked`. Returns nil if that fails too.
 local function task_of(item)
   return item.task or string.match(redis.call('HGET', unacked_key, item.field) or '', '"task":%s*"([^"\\]*)"')
@@ -170,7 +170,7 @@ local function serve_queue(number, queue)
       if parent_limit then
         -- This name is not a limit's wait list but an overflow list, which holds the further messages of one `fairBy`
         -- value (see wait-lists.lua). They must pass through the limit's wait list, so its score is normally +inf
-        -- (never ready). maintain-wait-lists.lua or a worker of an earlier release has lowered the score. Restore it,
+        -- (never ready). The maintenance of 1.4.6 lowers it if the list looks stuck. Restore it,
         -- and move the first message to the limit's wait list.
         redis.call('ZADD', wait_lists_key, '+inf', limit_key)
         promote(ledger, queue, parent_limit, limit_key)

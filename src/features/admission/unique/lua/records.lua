@@ -1,5 +1,5 @@
--- Reads and writes the MessagePack records of the task option `unique`. ../README.md lists their fields. Workers of
--- earlier releases use the same records, so a stored field is never renamed.
+-- Reads and writes the MessagePack records of the task option `unique`. ../README.md lists their fields. The records
+-- outlast an upgrade, so a stored field is never renamed.
 --
 -- KEYS   1 unacked, 2 unacked_index, 3 members
 -- ARGV   1 the prefix of celeriac's keys
@@ -10,8 +10,8 @@ local prefix = ARGV[1]
 local holders_key = key_uniques(prefix)
 local DAY = 86400
 
--- Decodes a record, or returns nil if it is corrupt. Only the first MessagePack value is read, because earlier releases
--- append the message to a holder record.
+-- Decodes a record, or returns nil if it is corrupt. Only the first MessagePack value is read, because the first
+-- form of a holder record has the message after it.
 local function decode(packed)
   if type(packed) ~= 'string' then return nil end
   local is_valid, _, record = pcall(cmsgpack.unpack_one, packed)

@@ -164,7 +164,7 @@ end
 local function is_part(call, holder, last, waiter)
   if call.origin == 'rerun' then return false end
   if call.is_marked_part then return true end
-  -- Earlier releases do not mark the parts. The ids still identify a first or last one.
+  -- Parts that were sent in an earlier format have no mark. The ids still identify a first or last one.
   if call.origin ~= 'replacement' then return false end
   if waiter and waiter.continues then return true end
   if holder and holder.tag ~= call.tag and (holder.id == call.id or holder.id == call.parent) then return true end

@@ -8,6 +8,7 @@ import type { JobKeys } from '../format/keys.ts';
 import { parseTimestamp, userOf, type JobMeta } from '../format/meta.ts';
 import { FORGET, INDEX, PAGE, type IndexEntry, type IndexCursor, type IndexWalk } from './scripts.ts';
 import { JOB_STATUSES, type JobStatus } from '../format/status.ts';
+import { WaitIndex } from './wait-index.ts';
 
 export type { IndexEntry, IndexCursor as IndexPlace };
 
@@ -32,6 +33,9 @@ export class JobIndex {
   /** Adds jobs to the index, or updates the status under which they are indexed. */
   async put(entries: readonly IndexEntry[]): Promise<void> {
     if (entries.length > 0) await INDEX.run(this.#redis, this.#keys, entries);
+    // An imported job, or one whose entry was lost, may be suspended.
+    const running = entries.flatMap(({ id, status }) => (status === 'running' ? id : []));
+    await new WaitIndex({ redis: this.#redis, keys: this.#keys }).sync(running);
   }
 
   /** Returns the ids that are missing from the set of all jobs, or from that of one user's jobs. */

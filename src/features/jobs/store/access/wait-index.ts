@@ -1,6 +1,6 @@
 /**
  * The part of the job index that finds suspended jobs by their waits. The scripts that suspend, start, shelve and end a job
- * keep it up to date (lua/index-waits.lua). Workers of release 1.2.0 do not, so a list repairs it in both directions.
+ * keep it up to date (lua/index-waits.lua).
  */
 import { WAIT_KINDS, type WaitingStep } from '../../../../protocol/waits.ts';
 import type { RedisPort } from '../../../../redis/base/port.ts';
@@ -14,21 +14,10 @@ export interface WaitFilter {
 }
 
 /** Jobs per call. The script blocks Redis for a few milliseconds. */
-const SCAN_COUNT = 1000;
-/** After a scan, the next one for that set waits this long for each job. They then take less than 1% of Redis' time. */
-const PAUSE_MS_PER_JOB = 1;
+const SCAN_COUNT = 200;
 
-const ADD_WAITS = defineScript({
-  file: 'features/jobs/store/lua/job-add-waits.lua',
-  call: (keys: JobKeys, set: string, rank: number, text: string) => ({
-    keys: [keys.indexPrefix, keys.record(''), set],
-    args: [rank, SCAN_COUNT, text],
-  }),
-  reply: reply.ignored,
-});
-
-const DROP_WAITS = defineScript({
-  file: 'features/jobs/store/lua/job-drop-waits.lua',
+const SYNC_WAITS = defineScript({
+  file: 'features/jobs/store/lua/job-sync-waits.lua',
   call: (keys: JobKeys, sets: readonly string[], ids: readonly string[]) => ({
     keys: [keys.indexPrefix, keys.record(''), ...sets],
     args: ids,
@@ -60,25 +49,22 @@ export class WaitIndex {
     return ids.filter((_, at) => scores.some((ofKind) => ofKind[at] !== null));
   }
 
-  /** Adds the suspended jobs that match a filter but are not indexed, unless any process has recently done so. */
-  async complete({ waitsFor: kind, waitingStep: name }: WaitFilter): Promise<void> {
-    if (name !== undefined) await this.#scan('step', name, `"name":${JSON.stringify(name)}`);
-    else if (kind !== undefined) await this.#scan('waits', kind, `"kind":"${kind}"`);
+  /** Indexes jobs by the waits in their records, and removes them from the filter's sets if they do not belong there. */
+  async sync(ids: readonly string[], filter: WaitFilter = {}): Promise<void> {
+    if (ids.length > 0) await SYNC_WAITS.run(this.#redis, this.#keys, this.setsOf(filter), ids);
   }
 
-  /** Removes jobs from the sets of a filter, except where their records say that they belong. */
-  async dropStale(filter: WaitFilter, ids: readonly string[]): Promise<void> {
-    const sets = this.setsOf(filter);
-    if (sets.length > 0 && ids.length > 0) await DROP_WAITS.run(this.#redis, this.#keys, sets, ids);
-  }
-
-  async #scan(by: 'waits' | 'step', value: string, text: string): Promise<void> {
-    const keys = this.#keys;
-    const marker = keys.index('scanned', `${by}:${value}`);
+  /** Indexes the suspended jobs of format 7, which has no such sets. Runs once, under a marker. */
+  async migrate(): Promise<void> {
+    const [marker, running] = [this.#keys.index('has-waits'), this.#keys.index('status', 'running')];
     if ((await this.#redis.command('EXISTS', marker)) === 1) return;
-    const jobs = Number(await this.#redis.command('ZCARD', keys.index('status', 'running')));
-    for (let rank = jobs; rank > 0; rank -= SCAN_COUNT)
-      await ADD_WAITS.run(this.#redis, keys, keys.index(by, value), rank, text);
-    if (jobs > 0) await this.#redis.command('SET', marker, '1', 'PX', jobs * PAUSE_MS_PER_JOB);
+    let cursor = '0';
+    do {
+      const page = await this.#redis.command('ZSCAN', running, cursor, 'COUNT', SCAN_COUNT);
+      const [next, flat] = page as [string, string[]];
+      await this.sync(flat.filter((_, at) => at % 2 === 0));
+      cursor = next;
+    } while (cursor !== '0');
+    await this.#redis.command('SET', marker, '1');
   }
 }

@@ -70,7 +70,7 @@ export function writeEndMark(mark: EndMark, { tag }: Carrier): string {
   return `${mark} ${tag}`;
 }
 
-/** Returns null for the mark of another carrier's run, because a start by a worker of 1.3.1 does not delete it. */
+/** Returns null for the mark of another carrier's run. */
 export function readEndMark(text: string | undefined, carrier: Carrier): EndMark | null {
   return (['finished', 'lost'] as const).find((mark) => text === writeEndMark(mark, carrier)) ?? null;
 }

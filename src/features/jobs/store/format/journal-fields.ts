@@ -1,7 +1,7 @@
 /**
  * The stored form of a task's journal: its steps, its cursors, and all its lists but the first. The journal shares the hash
- * `celeriac:job-results:<id>` with the item results of the first list. Every release copies, expires, exports and deletes
- * that hash together with the checkpoint.
+ * `celeriac:job-results:<id>` with the item results of the first list. That hash is copied, expired, exported and deleted
+ * together with the checkpoint.
  *
  *   celeriac:steps               the number of steps. Present in every journal
  *   celeriac:run                 a number that grows with each run that writes, and keeps the late writes of earlier runs out
@@ -10,7 +10,7 @@
  *   celeriac:result:<name>       the result of a finished step. Empty for `undefined`
  *   celeriac:<note>:<name>       what a later run must know of a step besides its result: see StepNotes
  *   celeriac:value:<name>        a value that was sent to the job, as JSON (../lifecycle/job-values.ts)
- *   celeriac:arrival:<name>      when that value came, in Unix milliseconds. Negative if no step was waiting for it. Release 1.3.0
+ *   celeriac:arrival:<name>      when that value came, in Unix milliseconds. Negative if no step was waiting for it. Format 8
  *                                stores none in that case
  *   celeriac:values              the number of those values
  *   celeriac:idle                the milliseconds for which a run must be idle before it is suspended, if not the default

@@ -113,30 +113,18 @@ export class JobKeys {
     return this.#own(`idempotency:${owner}:${digest}`);
   }
 
-  /** Unused, but part of the released declarations. tasks/context/caching.ts makes this key. */
-  cache(taskName: string, key: string): string {
-    return this.#own(`cache:${taskName}:${key}`);
-  }
-
-  /** Unused, but part of the released declarations. tasks/context/throttle.ts makes this key. */
-  turns(key: string): string {
-    return this.#own(`turns:${key}`);
-  }
-
   /**
    * Returns the key of an index set, which contains job ids scored by creation time. There is a set of `all` jobs, and
    * one per `status`, `type`, `user` and `task`. Suspended jobs are also in one per kind of their `waits`, and one per name
    * of a waiting `step` (../access/wait-index.ts). The other keys are:
    *
    * - `stopping`: set of the jobs that were canceled but may still be running.
-   * - `has-tasks`: marker that the per-task sets are complete. Older releases do not write those sets.
-   * - `scanned`: marker that a list has recently completed one set of waits.
+   * - `has-tasks`, `has-waits`: markers that the jobs of formats without those sets have been added to them.
    * - `pruned`: marker that a worker has recently removed expired jobs.
    * - `kept`: set of the jobs whose keys do not expire, scored by the time of their last check (../../upkeep/lifetime.ts).
-   * - `results-kept`: unused, but part of the released declarations.
    */
-  index(by: 'all' | 'stopping' | 'has-tasks' | 'pruned' | 'kept' | 'results-kept'): string;
-  index(by: 'status' | 'type' | 'user' | 'task' | 'waits' | 'step' | 'scanned', value: string): string;
+  index(by: 'all' | 'stopping' | 'has-tasks' | 'has-waits' | 'pruned' | 'kept'): string;
+  index(by: 'status' | 'type' | 'user' | 'task' | 'waits' | 'step', value: string): string;
   index(by: string, value?: string): string {
     return this.#own(`jobs:${value === undefined ? by : `${by}:${value}`}`);
   }

@@ -12,7 +12,7 @@ export async function neededVersion(progress: Progress, taskName: string, isRepl
   const replacement = loads(fields[REPLACEMENT_FIELD] ?? 'null') as StepNotes['replacement'] | null;
   const version = Number(fields[VERSION_FIELD] ?? replacement?.version ?? 1);
   if (!(version > 1)) return 1;
-  // A worker of 1.3.0 passes on the version with a bare checkpoint even to another task, whose own versions are unrelated.
+  // In format 8, a bare checkpoint passes on the version even to another task, whose own versions are unrelated.
   const mayBeInherited = isReplacement && !(STEP_COUNT in fields);
   return mayBeInherited && (await writerOf(progress)) !== taskName ? 1 : version;
 }

@@ -25,7 +25,7 @@ local function index_waits(prefix, id, old, new)
   for set in pairs(created and sets or {}) do redis.call('ZADD', set, created, id) end
 end
 
--- Returns the sets in which a job belongs. Release 1.1.0 does not delete the field when the wait ends.
+-- Returns the sets in which a job belongs. Format 6 keeps the field after the wait has ended.
 local function stored_wait_sets(prefix, record)
   local found = redis.pcall('HMGET', record, 'waiting', 'instance', 'held_at', 'ended')
   if not found[1] or found[2] or found[3] or found[4] then return {} end

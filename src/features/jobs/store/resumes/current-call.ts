@@ -15,7 +15,7 @@ const MAX_RESUMES = 1000;
 
 /** Returns null if no message is stored. @throws DecodeError if the message is corrupt */
 export async function currentCall(store: JobStore, id: string): Promise<MessageRecord | null> {
-  // A worker of release 1.3.0 leaves the replacement in the record when it shelves a later call.
+  // A record that was shelved in format 8 can still have the replacement, beside a later call.
   const [replacement, shelvedAt] = await fieldsOf(store, id, FIELD.replacement, FIELD.shelvedAt);
   return replacement != null && shelvedAt === null
     ? readMessage(store.keys.record(id), replacement)
