@@ -99,9 +99,7 @@ export class MemoryKeyValue implements KeyValue {
   }
 
   async progress(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress> {
-    const { key, hash, call } = address;
-    const unless = action.kind === 'write' ? action.unless : undefined;
-    const flags = unless ?? address.flags ?? [];
+    const { key, hash, call, flags = [] } = address;
     const nothing = { checkpoint: null, fields: {}, isFlagged: flags.some((flag) => this.#read(flag) !== null) };
     this.#moveToFront(address);
     const fields = this.#hashes.get(hash) ?? new Map<string, string>();
@@ -109,7 +107,7 @@ export class MemoryKeyValue implements KeyValue {
     if (action.kind === 'pick')
       return { ...nothing, fields: Object.fromEntries([...fields].filter(([name]) => action.names.includes(name))) };
     if (action.kind === 'write') {
-      if (unless !== undefined && nothing.isFlagged) return { ...nothing, isPrevented: true };
+      if (action.unlessFlagged === true && nothing.isFlagged) return nothing;
       if (address.unlessSet?.some((name) => fields.has(name)) === true) return nothing;
       for (const [name, text] of Object.entries(action.fields)) fields.set(name, text);
       for (const name of action.drop) fields.delete(name);

@@ -45,8 +45,8 @@ export type ProgressAction =
       readonly drop: readonly string[];
       /** The minimum TTL. A longer one stays. */
       readonly seconds: number;
-      /** Nothing is written if one of these keys exists. They take the place of the flags. */
-      readonly unless?: readonly string[];
+      /** If true, nothing is written if one of the flags exists. */
+      readonly unlessFlagged?: boolean;
     }
   | { readonly kind: 'extend'; readonly seconds: number }
   | { readonly kind: 'clear' }
@@ -58,8 +58,6 @@ export interface StoredProgress {
   readonly checkpoint: string | null;
   readonly fields: Readonly<Record<string, string>>;
   readonly isFlagged?: boolean;
-  /** True if `unless` has prevented a write. */
-  readonly isPrevented?: boolean;
 }
 
 export interface ProgressValues {

@@ -3,7 +3,6 @@ import { randomUUID } from 'node:crypto';
 import { inHashSlotOf } from '../../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisPort } from '../../redis/base/port.ts';
 import { Outbox } from '../../redis/connection/outbox.ts';
-import { merged } from '../../util/values/objects.ts';
 import type { KeyValue } from '../key-value.ts';
 import type { ProgressAction, ProgressAddress, StoredProgress } from '../progress.ts';
 import { NO_RETRIES } from '../retry-policy.ts';
@@ -37,18 +36,14 @@ export class RedisKeyValue implements KeyValue {
   }
 
   progress(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress> {
-    const { key, hash, keptWith = hash } = address;
-    const unless = action.kind === 'write' ? action.unless : undefined;
-    const flags = unless ?? address.flags ?? [];
+    const { key, hash, keptWith = hash, flags = [] } = address;
     return this.#run(
       `${key} not ${action.kind === 'read' || action.kind === 'pick' ? 'read' : 'written'}`,
       (fullKey) => {
         const applying = PROGRESS.run(this.#outbox, [key, hash, keptWith, ...flags].map(fullKey), address, action);
         // A handler need not await its checkpoint, and may keep the tick from ending.
         if (action.kind === 'write' && !action.keepsCheckpoint) this.#outbox.flush();
-        return unless
-          ? applying.then((stored) => merged(stored, { isPrevented: stored.isFlagged === true }))
-          : applying;
+        return applying;
       },
     );
   }

@@ -97,8 +97,8 @@ function progressArguments({ unlessSet = [], version }: ProgressAddress, action:
   if (action.kind === 'read') return [action.withFields ? '1' : ''];
   if (action.kind === 'pick') return [...action.names];
   if (action.kind !== 'write') return action.kind === 'extend' ? [action.seconds] : [];
-  const { seconds, checkpoint, keepsCheckpoint, unless, drop, fields } = action;
-  const switches = `${keepsCheckpoint ? 'k' : ''}${unless ? 'u' : ''}${version ? 'v' : ''}`;
+  const { seconds, checkpoint, keepsCheckpoint, unlessFlagged, drop, fields } = action;
+  const switches = `${keepsCheckpoint ? 'k' : ''}${unlessFlagged === true ? 'u' : ''}${version ? 'v' : ''}`;
   const args = [seconds, checkpoint, switches, unlessSet.length, drop.length, ...unlessSet, ...drop];
   if (version !== undefined) args.push(...version);
   for (const [name, text] of Object.entries(fields)) args.push(name, text);

@@ -9,10 +9,7 @@ export interface Member extends Lease {
   readonly queues: readonly string[];
   /** Full keys of the queue lists from which the process may have popped messages into its private lists. */
   readonly lists: readonly string[];
-  /**
-   * Ids of the queue pauses that the process has applied. Null if it runs no tasks, or if its celeriac version does not
-   * support pauses.
-   */
+  /** Ids of the queue pauses that the process has applied. Null if it runs no tasks. */
   readonly pauses: readonly string[] | null;
 }
 

@@ -124,15 +124,11 @@ async function cancelConsumers(
   queue: string,
   remember: (cancelled: QueuePause['cancelled']) => Promise<void>,
 ): Promise<Pick<PauseReport, 'told' | 'unconfirmed'>> {
-  const alive = fleet.members.filter(mayBeAlive);
-  const supportsPauses = (node: string): boolean =>
-    alive.some((member) => member.node === node && member.pauses !== null);
+  const own = new Set(nodesOf(fleet.members.filter(mayBeAlive)));
   const cancelled = new Map<string, Record<string, unknown>>();
-  for (const { node, queues } of alive)
-    if (queues.includes(queue) && !supportsPauses(node)) cancelled.set(node, { queue });
   for (const [node, queues] of await fleet.queuesByNode()) {
     const info = queues.find(({ name }) => name === queue);
-    if (info === undefined || supportsPauses(node)) continue;
+    if (info === undefined || own.has(node)) continue;
     cancelled.set(node, {
       queue,
       exchange: info.exchange.name || null,

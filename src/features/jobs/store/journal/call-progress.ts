@@ -6,7 +6,6 @@ import {
   type ProgressValues,
   type StoredProgress,
 } from '../../../../backend/progress.ts';
-import { merged } from '../../../../util/values/objects.ts';
 import { NOTE_PREFIXES, OF_RUN, STEP_COUNT, VERSION_FIELD } from '../format/journal-fields.ts';
 import { ttlAfter, type JobKeys } from '../format/keys.ts';
 
@@ -76,13 +75,10 @@ export class Progress {
     { keepsCheckpoint = false, fields = {}, drop = [], unlessSet = [], version, onPause }: WriteOptions = {},
   ): Promise<StoredProgress> {
     const seconds = this.#ports.keys.settings.checkpointSeconds;
-    const action = { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds } as const;
+    const unlessFlagged = onPause === 'prevent';
+    const action = { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds, unlessFlagged } as const;
     const flags = onPause === undefined ? [] : this.#pauseFlags;
-    return this.#apply(onPause === 'prevent' ? merged(action, { unless: flags }) : action, {
-      flags,
-      unlessSet,
-      version,
-    });
+    return this.#apply(action, { flags, unlessSet, version });
   }
 
   /** Keeps the progress for its usual lifetime after the given time, in Unix milliseconds. */
