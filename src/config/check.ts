@@ -6,7 +6,7 @@ import { isSecretName } from '../util/values/secret-names.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { snakeCase } from '../util/values/snake-case.ts';
-import { amount, isJsonLike, readAs, readLenient, type Kind } from './kinds.ts';
+import { amount, isJsonLike, readLenient, type Kind } from './kinds.ts';
 import type { OptionKinds } from './row.ts';
 import { SETTINGS, type Row, type SettingName } from './table.ts';
 import { valueHint } from './env-values.ts';
@@ -22,9 +22,7 @@ export type Values = Map<SettingName, unknown>;
 export function isDefault(name: SettingName, value: unknown): boolean {
   const { kind, default: defaultValue }: Row<unknown> = SETTINGS[name];
   if (!isNone(value) || defaultValue === null) return false;
-  return (
-    name === 'broker_url' || typeof defaultValue === 'object' || (!defaultValue && readAs(kind, null) === undefined)
-  );
+  return name === 'broker_url' || typeof defaultValue === 'object' || (!defaultValue && kind.check(null) === undefined);
 }
 
 /**

@@ -4,16 +4,14 @@
  * a schema library would cost more than everything else together.
  */
 
-import type { z } from 'zod';
 import { nearestName } from '../util/values/nearest.ts';
 import { isPlainObject } from '../util/values/objects.ts';
-import { zod } from '../util/packages.cjs';
 import { unquote, parseNumber, parseQuantity } from './env-values.ts';
 import { tryLenientJson } from './lenient-json.ts';
 
 export interface Kind<T> {
-  /** The same validation as a zod schema, created on demand. */
-  readonly schema: z.ZodType<T>;
+  /** Validates and normalizes a value. Returns undefined if it is not valid. */
+  check(value: unknown): T | undefined;
   /** Description of the valid values, used in error messages after "must be". */
   readonly expected: string;
   /** Returns the valid value that is closest to a mistyped string, or null if none is close enough. */
@@ -22,40 +20,11 @@ export interface Kind<T> {
   fromText(text: string): unknown;
 }
 
-type Check<T> = (value: unknown) => T | undefined;
-
-const checks = new WeakMap<object, Check<unknown>>();
-
-/**
- * Validates and normalizes a value of a setting. Returns undefined if it is not valid for `kind`, the setting's value
- * type.
- */
-export function readAs<T>(kind: Kind<T>, value: unknown): T | undefined {
-  return (checks.get(kind) as Check<T>)(value);
-}
-
-/** Like `readAs`, but also parses strings such as `"8"`, `"true"` or `"10m"` (which is converted to `unit`). */
+/** Like `check`, but also parses strings such as `"8"`, `"true"` or `"10m"` (which is converted to `unit`). */
 export function readLenient<T>(kind: Kind<T>, value: unknown, unit?: string): T | undefined {
-  const found = readAs(kind, value);
+  const found = kind.check(value);
   if (found !== undefined || typeof value !== 'string') return found;
-  return readAs(kind, kind.fromText(value)) ?? readAs(kind, parseQuantity(value, unit));
-}
-
-function kindOf<T>({ check, ...description }: Omit<Kind<T>, 'schema'> & { readonly check: Check<T> }): Kind<T> {
-  const kind: Kind<T> = {
-    ...description,
-    get schema() {
-      const { unknown } = zod();
-      const schema = unknown().transform((value, context) => {
-        const found = check(value);
-        if (found === undefined) context.addIssue({ code: 'custom', message: `must be ${description.expected}` });
-        return found;
-      });
-      return schema as unknown as z.ZodType<T>;
-    },
-  };
-  checks.set(kind, check);
-  return kind;
+  return kind.check(kind.fromText(value)) ?? kind.check(parseQuantity(value, unit));
 }
 
 export type ValueOf<K> = K extends Kind<infer T> ? T : never;
@@ -67,7 +36,7 @@ const YES = new Set(['1', 'true', 'yes', 'on', 'y', 't', 'enabled']);
 const NO = new Set(['0', 'false', 'no', 'off', 'n', 'f', 'disabled']);
 
 /** A boolean. Strings are parsed as by Celery's strtobool in celery/utils/serialization.py. */
-export const flag = kindOf<boolean>({
+export const flag: Kind<boolean> = {
   // Accept 1 and 0, because they equal True and False in Python.
   check: (value) => (typeof value === 'boolean' ? value : value === 1 || value === 0 ? value === 1 : undefined),
   expected: 'true or false',
@@ -75,35 +44,35 @@ export const flag = kindOf<boolean>({
     const word = text.trim().toLowerCase();
     return YES.has(word) ? true : NO.has(word) ? false : text;
   },
-});
+};
 
-export const text = kindOf<string>({
+export const text: Kind<string> = {
   check: (value) => (typeof value === 'string' ? value : undefined),
   expected: 'a string',
   fromText: (given) => given,
-});
+};
 
 /** A trimmed string, for the names of queues, exchanges and similar. */
-export const name = kindOf<string>({
+export const name: Kind<string> = {
   check: (value) => (typeof value === 'string' ? value.trim() : undefined),
   expected: 'a string',
   fromText: (given) => given.trim(),
-});
+};
 
 /** A name or a number, stored as a string. Used for users, groups and umasks. */
-export const nameOrId = kindOf<string>({
-  check: (value) => readAs(text, typeof value === 'number' ? String(value) : value),
+export const nameOrId: Kind<string> = {
+  check: (value) => text.check(typeof value === 'number' ? String(value) : value),
   expected: 'a name or a number',
   fromText: (given) => given,
-});
+};
 
 export function choice<const T extends string>(...values: readonly T[]): Kind<T> {
-  return kindOf({
+  return {
     check: (value) => values.find((known) => known === value),
     expected: `one of ${values.map((value) => JSON.stringify(value)).join(', ')}`,
     nearest: (given) => nearestName(given.trim(), values),
     fromText: (given) => values.find((known) => known === given.trim().toLowerCase()) ?? given.trim(),
-  });
+  };
 }
 
 function isInteger(value: unknown): value is number {
@@ -116,25 +85,25 @@ function isStringArray(value: unknown): value is readonly string[] {
 
 /** An integer between `min` and `max`, inclusive. */
 export function count(min = 0, max = Infinity): Kind<number> {
-  return kindOf({
+  return {
     check: (value) => (isInteger(value) && value >= min && value <= max ? value : undefined),
     expected: `a whole number from ${min}${max === Infinity ? '' : ` to ${max}`}`,
     fromText: parseNumber,
-  });
+  };
 }
 
 /** A TCP port. 0 selects any free port. */
 export const port = count(0, 65_535);
 
 /** Any integer, including negative ones. */
-export const integer = kindOf<number>({
+export const integer: Kind<number> = {
   check: (value) => (isInteger(value) ? value : undefined),
   expected: 'a whole number',
   fromText: parseNumber,
-});
+};
 
 /** A finite, non-negative number. Fractions are allowed. */
-export const amount = kindOf<number>({
+export const amount: Kind<number> = {
   check: (given) => {
     // A file may have Python's sys.maxsize for "never", which is read as a bigint.
     const value = typeof given === 'bigint' && given > Number.MAX_SAFE_INTEGER ? Number(given) : given;
@@ -142,7 +111,7 @@ export const amount = kindOf<number>({
   },
   expected: 'a number from 0',
   fromText: parseNumber,
-});
+};
 
 const AUTO = /^\s*auto\s*$/i;
 
@@ -150,21 +119,21 @@ const AUTO = /^\s*auto\s*$/i;
  * The number of tasks that a worker runs at once. Null, 0 and "auto" select the pool's default. Counterpart: Celery's
  * is_auto_concurrency, 5.7.
  */
-export const concurrency = kindOf<number | null>({
+export const concurrency: Kind<number | null> = {
   check: (value) => {
     if (value === null || value === 0 || (typeof value === 'string' && AUTO.test(value))) return null;
     return isInteger(value) && value >= 1 ? value : undefined;
   },
   expected: 'a whole number from 1, or null, or "auto"',
   fromText: (given) => (AUTO.test(given) || /^(none|null)?$/i.test(given.trim()) ? null : parseNumber(given)),
-});
+};
 
 /** A non-negative number or Infinity, which Celery uses for "no limit". */
-export const amountOrInfinity = kindOf<number>({
-  check: (value) => (value === Infinity ? value : readAs(amount, value)),
+export const amountOrInfinity: Kind<number> = {
+  check: (value) => (value === Infinity ? value : amount.check(value)),
   expected: 'a number from 0 (Infinity: for ever)',
   fromText: (given) => (/^\+?inf(inity)?$/i.test(given) ? Infinity : parseNumber(given)),
-});
+};
 
 /** Parses `a, b` or a list literal into an array. A malformed list literal is returned unchanged. */
 function itemsOf(given: string, separator = /[,\n]/u): unknown {
@@ -185,34 +154,34 @@ function wordsOf(given: string): unknown {
 }
 
 /** A list of strings. Also accepts a comma-separated string or JSON. */
-export const strings = kindOf<readonly string[]>({
+export const strings: Kind<readonly string[]> = {
   check: (value) => {
     const items = typeof value === 'string' ? wordsOf(value) : value;
     return isStringArray(items) ? (trimmed(items) as readonly string[]) : undefined;
   },
   expected: 'a list of strings',
   fromText: wordsOf,
-});
+};
 
 /** A non-empty list of integers. */
-export const integers = kindOf<readonly number[]>({
+export const integers: Kind<readonly number[]> = {
   check: (value) => {
     const items = Array.isArray(value) ? value.map((item) => readLenient(integer, item)) : [];
     return items.length > 0 && items.every((item) => item !== undefined) ? items : undefined;
   },
   expected: 'a list of whole numbers',
   fromText: (given) => itemsOf(given),
-});
+};
 
 /** One connection URL, several joined by `;`, or a list of them. */
-export const urls = kindOf<string | readonly string[]>({
+export const urls: Kind<string | readonly string[]> = {
   check: (value) => {
     const found = typeof value === 'string' && isJsonLike(value) ? tryLenientJson(value) : value;
     return typeof found === 'string' || (isStringArray(found) && found.length > 0) ? found : undefined;
   },
   expected: 'a URL or a list of URLs',
   fromText: (given) => given.trim(),
-});
+};
 
 /** Returns true if the string starts like a JSON array or object, or like a Python tuple such as `('json',)`. */
 export function isJsonLike(given: string): boolean {
@@ -225,18 +194,18 @@ function parsed(given: string): unknown {
 }
 
 /** A plain object. It is not copied or converted, so its values may be functions or class instances. */
-export const dict = kindOf<Options>({
+export const dict: Kind<Options> = {
   check: (value) => (isPlainObject(value) ? value : undefined),
   expected: 'a dict (in an environment variable: JSON)',
   fromText: parsed,
-});
+};
 
 /** A boolean or a dict of ssl_* options, for `broker_use_ssl` and similar settings. */
-export const ssl = kindOf<boolean | Options>({
-  check: (value) => readAs(flag, value) ?? readAs(dict, value),
+export const ssl: Kind<boolean | Options> = {
+  check: (value) => flag.check(value) ?? dict.check(value),
   expected: 'true, false or a dict of ssl_* options',
   fromText: (given) => (given.trim().startsWith('{') ? parsed(given) : flag.fromText(given)),
-});
+};
 
 /** Credentials for authenticating to Redis. If `username` is omitted, the username in the URL is used. */
 export interface RedisCredentials {
@@ -252,38 +221,38 @@ export interface RedisCredentials {
 export type CredentialProvider = () => RedisCredentials | string | Promise<RedisCredentials | string>;
 
 /** A source of rotating credentials: a function, or the path of a file. */
-export const credentials = kindOf<CredentialProvider | string>({
-  check: (value) => (typeof value === 'function' ? (value as CredentialProvider) : readAs(name, value)),
+export const credentials: Kind<CredentialProvider | string> = {
+  check: (value) => (typeof value === 'function' ? (value as CredentialProvider) : name.check(value)),
   expected: 'a function, or the path of a file',
   fromText: (given) => given.trim(),
-});
+};
 
 /** Any value. The component that reads the setting validates it. */
-export const anything = kindOf<unknown>({
+export const anything: Kind<unknown> = {
   check: (value) => (typeof value === 'string' && isJsonLike(value) ? undefined : value),
   expected: 'any value (in an environment variable: JSON)',
   fromText: parsed,
-});
+};
 
 /** The value type of `task_routes`: any value, with whitespace trimmed from the strings and keys inside it. */
-export const routes = kindOf<unknown>({
+export const routes: Kind<unknown> = {
   check: (value) => {
-    const checked = readAs(anything, value);
+    const checked = anything.check(value);
     return checked === undefined ? undefined : trimmed(checked);
   },
   expected: anything.expected,
   fromText: parsed,
-});
+};
 
 /** The value type of `task_queues`: like `routes` above, but also accepts a comma-separated string of names. */
-export const queues = kindOf<unknown>({
+export const queues: Kind<unknown> = {
   check: (value) => {
     const items = typeof value === 'string' ? itemsOf(value) : value;
     return typeof items === 'string' ? undefined : trimmed(items);
   },
   expected: 'any value (in an environment variable: names with commas, or JSON)',
   fromText: (given) => itemsOf(given),
-});
+};
 
 /**
  * Recursively trims all strings and object keys. Class instances, and values that need no trimming, are returned as the
@@ -303,7 +272,7 @@ function trimmed(value: unknown): unknown {
 }
 
 /** An IANA time zone. */
-export const zone = kindOf<string>({
+export const zone: Kind<string> = {
   check: (value) => (typeof value === 'string' && isTimeZone(value) ? value : undefined),
   expected: 'an IANA time zone, as "Europe/Rome"',
   nearest: (given) => {
@@ -312,7 +281,7 @@ export const zone = kindOf<string>({
     return zones.find((zone) => zone.toLowerCase().endsWith(city)) ?? nearestName(given.trim(), zones);
   },
   fromText: (given) => given.trim(),
-});
+};
 
 /**
  * Lowercases the names of Python's built-in serializers. Other names keep their case, because they may belong to custom
@@ -323,33 +292,33 @@ function serializerName(given: string): string {
 }
 
 /** A list of serializers or content types. */
-export const serializers = kindOf<readonly string[]>({
-  check: (value) => readAs(strings, value)?.map(serializerName),
+export const serializers: Kind<readonly string[]> = {
+  check: (value) => strings.check(value)?.map(serializerName),
   expected: strings.expected,
   fromText: wordsOf,
-});
+};
 
 /**
  * A serializer name. Unknown names are rejected only when a message is sent, because a worker may share its settings
  * with programs that use a different serializer.
  */
-export const serializer = kindOf<string>({
+export const serializer: Kind<string> = {
   check: (value) => (typeof value === 'string' ? serializerName(value) : undefined),
   expected: 'a serializer: "json", "yaml", "msgpack", pickle, or one other than these that the app registers',
   fromText: (given) => given.trim(),
-});
+};
 
 /**
  * Extends a value type to allow null (Python's None). In an environment variable, null is written as an empty string,
  * `none` or `null`.
  */
 export function nullable<T>(kind: Kind<T>): Kind<T | null> {
-  return kindOf({
-    check: (value) => (value === null ? null : readAs(kind, value)),
+  return {
+    check: (value) => (value === null ? null : kind.check(value)),
     expected: `${kind.expected}, or null`,
     ...(kind.nearest === undefined ? {} : { nearest: kind.nearest }),
     fromText: (given) => (/^(none|null)?$/i.test(given.trim()) ? null : kind.fromText(given)),
-  });
+  };
 }
 
 function isTimeZone(name: string): boolean {

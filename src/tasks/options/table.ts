@@ -133,21 +133,7 @@ type Core = typeof CORE_OPTIONS;
 /** The names of the core's options whose rows have this field. */
 type NamesWith<Field> = { [Name in keyof Core]: Field extends keyof Core[Name] ? Name : never }[keyof Core];
 /** The options that have a default, and that programs can therefore read without a check for undefined. */
-type WithDefaults = Required<
-  Pick<
-    TaskOptions,
-    | 'bind'
-    | 'typing'
-    | 'maxRetries'
-    | 'defaultRetryDelay'
-    | 'autoretryFor'
-    | 'dontAutoretryFor'
-    | 'retryBackoff'
-    | 'retryBackoffMax'
-    | 'retryJitter'
-    | 'throws'
-  >
->;
+type WithDefaults = Required<Pick<TaskOptions, NamesWith<'default'>>>;
 
 /**
  * Validated, frozen options with Celery's defaults filled in. Options that fall back to an app setting stay undefined.

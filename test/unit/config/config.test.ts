@@ -9,7 +9,6 @@ import {
   type Settings,
 } from '../../../src/config/config.ts';
 import { Signature } from '../../../src/canvas/signature.ts';
-import { readAs } from '../../../src/config/kinds.ts';
 import { settingsDocument } from '../../../scripts/docs/settings-document.ts';
 import {
   camelCase,
@@ -595,17 +594,16 @@ test('settingWithOrigin names the source of a setting', () => {
   expect(settingWithOrigin(config, 'redbeat_redis_url')).toBe('redbeat_redis_url');
 });
 
-test("a setting's validation schema parses a valid value and rejects an invalid one", () => {
-  const { schema } = SETTINGS.worker_concurrency.kind;
-  expect(schema.parse('auto')).toBeNull();
-  expect(schema.safeParse('many')).toMatchObject({ success: false });
+test("a setting's kind normalizes a valid value and rejects an invalid one", () => {
+  const { kind } = SETTINGS.worker_concurrency;
+  expect([kind.check('auto'), kind.check('many')]).toEqual([null, undefined]);
 });
 
 describe('the settings table', () => {
   test('every default is valid for its setting', () => {
     for (const name of SETTING_NAMES) {
       const row: Row<unknown> = SETTINGS[name];
-      expect([name, readAs(row.kind, row.default)]).toEqual([name, row.default]);
+      expect([name, row.kind.check(row.default)]).toEqual([name, row.default]);
     }
   });
 
