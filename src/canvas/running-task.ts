@@ -25,6 +25,7 @@ import { isChildId } from '../protocol/child-ids.ts';
 import { nested } from './nesting.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import { snapshot } from '../protocol/snapshot.ts';
+import { asText } from '../protocol/values/as-text.ts';
 
 type Headers = TaskRequest['headers'];
 
@@ -97,7 +98,7 @@ async function shownTo(
   replacement: Signature,
   app: CanvasApp,
 ): Promise<Signature> {
-  const shown = asSignature(plainForm(replacement), app);
+  const shown = asSignature(asText(plainForm(replacement)), app);
   await hook(shown);
   return asSignature(keepVerbatim(shown, replacement), app);
 }

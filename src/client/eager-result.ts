@@ -8,6 +8,7 @@ import { noPorts } from '../results/no-ports.ts';
 import type { GetOptions, RevokeOptions } from '../results/result-base.ts';
 import { eagerStates } from '../results/result-set.ts';
 import { describeError } from '../tasks/outcome/failure.ts';
+import { asText } from '../protocol/values/as-text.ts';
 
 export interface EagerEnding {
   readonly id: string;
@@ -28,7 +29,7 @@ export class EagerResult<Result = unknown> extends AsyncResult<Result> {
 
   constructor(ending: EagerEnding) {
     super(ending.id, NO_BACKEND);
-    this.#outcome = ending;
+    this.#outcome = asText(ending);
     eagerStates.set(this, ending.state);
   }
 

@@ -15,6 +15,7 @@ import { nearestName } from '../util/values/nearest.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { plainForm } from '../protocol/serializers/verbatim.ts';
 import { refusePromise } from '../util/async/refuse-promise.ts';
+import { asText } from '../protocol/values/as-text.ts';
 
 interface Call {
   readonly args?: readonly unknown[];
@@ -73,7 +74,7 @@ export class Routes {
   #lookUp(name: string, options: Call): Route | undefined {
     for (const candidate of this.#candidatesOf(name)) {
       if (typeof candidate !== 'function') return candidate;
-      const call = plainForm(options);
+      const call = asText(plainForm(options));
       const result: unknown = candidate(
         name,
         call.args ?? [],

@@ -29,6 +29,7 @@ import { replaceMessage } from '../util/values/replace-message.ts';
 import { currentHeaders, withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import { encodeArguments } from '../tasks/arguments/encode-arguments.ts';
 import { orRejection } from '../util/async/observed.ts';
+import { asText } from '../protocol/values/as-text.ts';
 
 /** Call options whose `args` and `kwargs` have the task's own argument types. */
 type WithArguments<Options, Args, Kwargs> = Omit<Options, 'args' | 'kwargs'> & {
@@ -225,17 +226,18 @@ export class Task<
     const { definition } = this;
     // Outside a task or scope there is nothing to inherit, and the settings may not be complete yet.
     const headers = currentHeaders() === undefined ? {} : withPassedHeaders(this.#ports.runtime.app.config, {});
+    const call: Pick<SendOptions, 'args' | 'kwargs'> =
+      definition.options.wholeInput === false ? this.#callOf(args) : { args };
     const request = createRequest({
       id: randomUUID(),
       task: definition.name,
-      args: [...args],
+      args: [...(call.args ?? [])],
+      kwargs: call.kwargs ?? {},
       headers,
       calledDirectly: true,
     });
     const context = createContext(definition, request, this.#ports.runtime);
-    const call: Pick<SendOptions, 'args' | 'kwargs'> =
-      definition.options.wholeInput === false ? this.#callOf(args) : { args };
-    return callDirectly(definition, context, [...(call.args ?? [])], call.kwargs).catch((error: unknown) => {
+    return callDirectly(definition, context, request.args, request.kwargs).then(asText, (error: unknown) => {
       throw withCallHint(error, definition, call);
     }) as Promise<Result>;
   }

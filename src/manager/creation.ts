@@ -12,9 +12,7 @@ import { METADATA_HEADER } from '../protocol/job-message.ts';
 import { userOf, type JobMeta } from '../features/jobs/store/format/meta.ts';
 import { nowIso, type JobStore } from '../features/jobs/store/access/store.ts';
 import { checkedOptions } from '../protocol/call-options.ts';
-import { warnOnce } from '../log/warn-once.ts';
 import { parseIso8601 } from '../protocol/values/iso8601.ts';
-import { Uuid } from '../protocol/values/typed-values.ts';
 import { withSendMark, type JobSender } from './job-sender.ts';
 import { isJobId } from './job.ts';
 import type { JobReader } from './reader.ts';
@@ -79,9 +77,6 @@ export async function createJob(
     headers: { ...withPassedHeaders(app.config, given.headers), [METADATA_HEADER]: metadata },
     taskId: id,
   };
-  // It stays without one, because a job that has an owner cannot resume a job that has none.
-  if ((userId ?? metadata['user_id']) instanceof Uuid)
-    warnOnce({ name: taskName, logger: app.logger }, 'a job whose user is a Uuid has no owner. Pass String(userId)');
   const etaMs = startTimeOf(checkedOptions(given));
   const status = etaMs === null ? 'pending' : 'scheduled';
   const meta: JobMeta = {

@@ -11,6 +11,8 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import type { JobStep } from '../features/jobs/store/format/journal-fields.ts';
 import type { JobWaiting } from '../features/jobs/store/format/job-waiting.ts';
+import { asText } from '../protocol/values/as-text.ts';
+import { received } from '../protocol/forwarding.ts';
 
 /** The error with which a job failed. */
 export interface JobError {
@@ -145,16 +147,16 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
     startedAt: textOrNull(meta?.started_at) ?? record?.startedAt ?? null,
     completedAt: isFinal ? (textOrNull(meta?.completed_at) ?? record?.endedAt ?? taskMeta?.dateDone ?? null) : null,
     eta: record?.etaMs == null ? null : isoformat(record.etaMs),
-    progress: progressOf(taskMeta) ?? lastProgressOf(status, stored),
+    progress: asText(progressOf(taskMeta) ?? lastProgressOf(status, stored)),
     steps: [],
     startVersion: null,
     waiting:
       status === 'running' && record?.waiting != null
         ? { steps: record.waiting.steps, until: record.waiting.until }
         : null,
-    result: taskMeta?.status === 'SUCCESS' ? taskMeta.result : null,
+    result: taskMeta?.status === 'SUCCESS' ? asText(taskMeta.result) : null,
     error: errorOf(status, taskMeta),
-    metadata: meta?.metadata ?? {},
+    metadata: received(meta?.metadata ?? {}),
     originalJobId: textOrNull(meta?.original_job_id),
     resumedFrom: textOrNull(meta?.resumed_from),
     resumedAt: textOrNull(meta?.resumed_at),

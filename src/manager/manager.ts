@@ -26,7 +26,7 @@ import { canvasWarnings } from '../features/jobs/store/resumes/succession.ts';
 import { JobStore, nowIso, type StoredJob } from '../features/jobs/store/access/store.ts';
 import { serveUnattended } from '../features/jobs/upkeep/unattended.ts';
 import { Upkeep } from '../features/jobs/upkeep/upkeep.ts';
-import { loads } from '../protocol/serializers/json.ts';
+import { loadsAsText } from '../protocol/serializers/json.ts';
 import { REVOKED } from '../protocol/states.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { JobArchive } from './archive.ts';
@@ -50,6 +50,7 @@ import { sendValue, type SentValue } from '../features/jobs/store/lifecycle/job-
 import { wakeJob } from '../features/jobs/store/format/job-waiting.ts';
 import { suspendedMessagesOf } from '../features/jobs/store/access/open-store.ts';
 import { snapshot } from '../protocol/snapshot.ts';
+import { asText } from '../protocol/values/as-text.ts';
 
 export type { CreateJobOptions };
 
@@ -379,7 +380,7 @@ export class JobManager {
     const text = (await this.#read(key, () => store.redis.command('GET', key))) as string | null;
     if (text === null) return { savedAt: null, data: null };
     try {
-      return { savedAt: savedAtOf(key, text), data: readCheckpoint(key, text) };
+      return { savedAt: savedAtOf(key, text), data: asText(readCheckpoint(key, text)) };
     } catch (error) {
       throw new JobConflictError(errorMessage(error), status);
     }
@@ -535,7 +536,7 @@ function isFinishedOrResumed({ status }: Job): boolean {
 
 function readLine(text: string): JobLogLine {
   try {
-    const value = loads(text);
+    const value = loadsAsText(text);
     if (isObjectNotArray(value)) return { timestamp: null, level: null, message: '', ...value };
   } catch {
     // The line is not JSON. Another program wrote plain text, which is returned as the message below.

@@ -9,6 +9,7 @@ import { identifyError, isErrorLike, moduleOfPythonClass } from './values/error-
 import { dumps } from './serializers/json.ts';
 import { callRepr, pyRepr, Tuple } from './values/python-repr.ts';
 import { globalSingleton } from '../util/values/global-singleton.ts';
+import { asText } from './values/as-text.ts';
 
 /**
  * An exception in Celery's serialized format. `exc_type` is required, because Python cannot read the exception without
@@ -79,7 +80,7 @@ export class TaskError extends Error {
     super(text === '' ? exception.exc_type : `${exception.exc_type}: ${text}`);
     this.name = 'TaskError';
     this.excType = exception.exc_type;
-    this.excMessage = exception.exc_message;
+    this.excMessage = asText(exception.exc_message);
     this.excModule = exception.exc_module;
     this.traceback = traceback;
   }
@@ -147,7 +148,7 @@ export class ErrorRegistry {
   }
 
   #restore(exception: WireException, traceback: string | null): TaskError {
-    const { exc_type, exc_module, exc_message } = exception;
+    const { exc_type, exc_module, exc_message } = asText(exception);
     const errorClass = this.#classes.get(exc_module === null ? exc_type : `${exc_module}.${exc_type}`);
     if (errorClass !== undefined) {
       try {

@@ -7,7 +7,7 @@
 import { constants } from 'node:buffer';
 import { isPlainObject, listOf } from '../util/values/objects.ts';
 import { readBody, type Envelope, type ReadBodyOptions } from './envelope.ts';
-import { loads } from './serializers/json.ts';
+import { mayHaveTypedValue, loads } from './serializers/json.ts';
 import { findCustomSerializer } from './serializers/own-serializers.ts';
 import { JSON_TYPE } from './serializers/serializers.ts';
 import {
@@ -21,6 +21,8 @@ import {
 import type { TaskBody, TaskEmbed } from './task-message.ts';
 import { UnsupportedValueError } from './values/unsupported-value.ts';
 import { globalSingleton } from '../util/values/global-singleton.ts';
+import { asText, noteUntyped } from './values/as-text.ts';
+import { hasMetTextTypes } from './values/typed-values.ts';
 
 export const ACCUMULATE = 'celery.accumulate';
 
@@ -41,15 +43,26 @@ export function isForwarder(task: unknown): boolean {
 const verbatimForms = globalSingleton('verbatimForms', () => new WeakMap<object, unknown>());
 
 /**
- * Returns the verbatim form of a later task's signature, of a list of them, or of an argument of a forwarder. Changes
- * that user code has made to it are kept. Any other value is returned as it is.
+ * Returns the verbatim form of a later task's signature, of a list of them, of an argument of a forwarder, or of a
+ * value from `received`. Changes that user code has made to it are kept. Any other value is returned as it is.
  */
 export function forwarded<Value>(value: Value): Value {
   if (typeof value !== 'object' || value === null) return value;
   const verbatim = verbatimForms.get(value);
   if (verbatim !== undefined) return keepVerbatim(value, verbatim);
-  const hasVerbatim = Array.isArray(value) && value.some((item: object) => verbatimForms.has(item));
-  return hasVerbatim ? (value.map(forwarded) as Value) : value;
+  return Array.isArray(value) && value.some(hasVerbatim) ? (value.map(forwarded) as Value) : value;
+}
+
+/** Returns a value as user code gets it (values/as-text.ts). `forwarded` turns an object or list back. */
+export function received<Value>(value: Value): Value {
+  const text = asText(value);
+  if (text !== value) remember(text, forwarded(value));
+  return text;
+}
+
+/** Returns true if `forwarded` has another form of this very value. */
+export function hasVerbatim(value: object): boolean {
+  return verbatimForms.has(value);
 }
 
 /** Lets `forwarded` treat a copy like its original. */
@@ -75,6 +88,9 @@ export function readTaskPayload(envelope: Envelope, options: ReadBodyOptions): u
   return readBody(envelope, options, isForwarder(envelope.headers['task']) ? loadsForwarder : loadsCall);
 }
 
+/** Up to this length of a body, searching its arguments for typed values costs less than noting that it has none. */
+const MAX_SEARCHED_LENGTH = 256;
+
 /**
  * Parses `[args, kwargs, embed]`, or an object that has the arguments and the fields of `embed`, as in protocol 1.
  * @throws DecodeError
@@ -82,6 +98,10 @@ export function readTaskPayload(envelope: Envelope, options: ReadBodyOptions): u
 export function loadsCall(text: string): unknown {
   try {
     const decoded = loads(text);
+    if (hasMetTextTypes() && text.length > MAX_SEARCHED_LENGTH && !mayHaveTypedValue(text)) {
+      const { args, kwargs } = partsOf(decoded);
+      for (const part of [args, kwargs]) noteUntyped(part);
+    }
     if (!hasLaterTasks(decoded) || !mayDiffer(text)) return decoded;
   } catch (error) {
     if (!(error instanceof UnsupportedValueError)) throw error;

@@ -22,6 +22,7 @@ import {
 import { ResultSet } from './result-set.ts';
 import { isResultTuple, tupleOf } from './result-tuple.ts';
 import { valueOf } from './value.ts';
+import { received } from '../protocol/forwarding.ts';
 
 /** How many seconds before a timeout `get()` starts checking why the task is still pending. */
 const DIAGNOSIS_LEAD_S = 1.5;
@@ -77,7 +78,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
         // keep Node.js running, so without a timer a script could exit before its result arrives.
         timeoutMs: timeout * 1000,
         ...(until === undefined ? {} : { signal: until }),
-        ...(onUpdate === undefined ? {} : { onUpdate }),
+        ...(onUpdate === undefined ? {} : { onUpdate: (meta) => onUpdate(received(meta)) }),
       });
       reportWait(waiting, findCurrentTask());
       const meta = await this.#withTimeoutReason(this.#withLongWaitCheck(waiting, timeout), timeout);
@@ -193,7 +194,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
 
   /** Returns all stored metadata of the task. The status is PENDING if nothing is stored. */
   async meta(): Promise<TaskMeta> {
-    return (await this.#ports.backend()).fetch(this.id);
+    return received(await (await this.#ports.backend()).fetch(this.id));
   }
 
   /** Deletes the stored result and the results of its parents. */

@@ -10,6 +10,7 @@ import {
   type AsyncResult,
   type Celeriac,
   type GroupResult,
+  type PythonValue,
   type ResultBase,
   type Task,
 } from '../../src/index.ts';
@@ -135,4 +136,16 @@ export async function maps(): Promise<void> {
   // @ts-expect-error -- wrong argument types
   add.starmap([['a', 'b']]);
   (await (await add.chunks([[1, 2]], 1).applyAsync()).get()) satisfies number[][];
+}
+
+export function pythonValues(): void {
+  const gives = app.remote<[], { ids: string[] }>('gives');
+  const wraps = app.remote<[], PythonValue<'UUID'>>('wraps');
+  const takes = app.remote<[order: { ids: PythonValue<'UUID'>[] }], null>('takes');
+  chain(gives.s(), takes.s());
+  chain(wraps.s(), upper.s());
+  // @ts-expect-error -- a UUID is not a number
+  chain(wraps.s(), double.s());
+  // @ts-expect-error -- Python would get strings
+  takes.si({ ids: ['7'] });
 }

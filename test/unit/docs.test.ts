@@ -7,7 +7,7 @@ import { workerCommand } from '../../src/cli/commands/worker.ts';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { aclRule } from '../../src/broker/base/error-hints.ts';
 import { camelCase, SETTING_NAMES, SETTINGS, type Row } from '../../src/config/table.ts';
-import { dumps, loads } from '../../src/protocol/serializers/json.ts';
+import { dumps, loadsAsText } from '../../src/protocol/serializers/json.ts';
 import { TASK_OPTIONS } from '../../src/app/app.ts';
 
 const root = join(import.meta.dirname, '..', '..');
@@ -202,7 +202,7 @@ describe('docs/reference/values.md', () => {
   });
 
   test.each(rows)('the documented JSON %s is decoded as %s and encoded again as %s', (wire, kind, back) => {
-    const value = loads(wire);
+    const value = loadsAsText(wire);
     const isPlain = typeof value !== 'object' || value === null;
     expect(isPlain ? (value === null ? 'null' : typeof value) : value.constructor.name).toBe(kind);
     expect(dumps(value)).toBe(back);

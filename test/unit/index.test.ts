@@ -7,8 +7,8 @@ import * as index from '../../src/index.ts';
 const VALUES = `
   AsyncResult BackendError Broadcast BrokerConnectionError Celeriac CeleriacError Chain Checkpoint Chord ConfigError
   ContentDisallowedError DateTime Decimal DecodeError Duration TimeZone dumpPickle loadPickle EagerResult EncodeError Ignore IllegalStateError IncompleteStreamError InvalidSignatureError InvalidTaskError MaxRetriesExceededError
-  NotRegisteredError PlainDate PlainTime PythonError Reject Retry SoftTimeLimitExceeded Task TaskContext TaskError TaskHandler
-  TaskRevokedError TimeLimitExceeded TimeoutError Uuid ValidationError WorkerShutdownError createLogger currentTask
+  NotRegisteredError PythonError pythonDate pythonTime pythonUuid Reject Retry SoftTimeLimitExceeded Task TaskContext TaskError TaskHandler
+  TaskRevokedError TimeLimitExceeded TimeoutError ValidationError WorkerShutdownError createLogger currentTask
   defineResource findCurrentTask registerSerializer registerType taskCatalog taskClient
   BaseTask CheckpointableTask CircuitOpenError DatabaseTask ResumableTask circuitBreaker ForbiddenError InputError JobManager JobConflictError JobNotFoundError Pause UnauthenticatedError inBatches
   Group GroupResult ResultSet Signature chain chord chunks group maybeSignature signals signature xmap xstarmap
@@ -16,7 +16,7 @@ const VALUES = `
 `;
 
 const TYPES = `
-  CacheOptions CircuitBreaker CircuitBreakerOptions Session ThrottleOptions ProcessOptions ProcessResult LoadPickleOptions CreateJobOptions Job JobError JobLogLine JobPage JobProgress JobQuery JobStatus
+  CacheOptions CircuitBreaker CircuitBreakerOptions Session ThrottleOptions ProcessOptions ProcessResult PythonValue LoadPickleOptions CreateJobOptions Job JobError JobLogLine JobPage JobProgress JobQuery JobStatus
   JobStep JobWaiting StepOptions WaitForOptions CursorOptions CursorResult CursorSource BatchContext BatchOptions SnoozeOptions
   DeadLetter DeadLetterChoice DeadLetterPage DeadLetterQuery DeadLetters
   PauseOptions PauseReport QueueStatus TaskPlace WaitOptions WaitingStep WaitsFor Whereabouts WhyOptions

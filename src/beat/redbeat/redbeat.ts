@@ -16,6 +16,7 @@ import type { Schedule } from '../schedules/schedule.ts';
 import { warnIfFlattened, type RedBeatEntry } from './record.ts';
 import { redbeatSettings } from './settings.ts';
 import { readEntry, RedBeatStore } from './store.ts';
+import { forwarded, received } from '../../protocol/forwarding.ts';
 
 /** The periodic task that `RedBeat.save` creates or replaces. */
 export interface RedBeatEntryOptions {
@@ -62,7 +63,9 @@ export class CoreRedBeat {
    * arguments are not JSON-serializable.
    */
   async save({ name, enabled = true, ...given }: RedBeatEntryOptions): Promise<void> {
-    const fields = Object.fromEntries(Object.entries(given).filter(([field]) => !RUN_FIELDS.has(field)));
+    const own = Object.entries(given).filter(([field]) => !RUN_FIELDS.has(field));
+    // The arguments of a loaded entry keep their types.
+    const fields = Object.fromEntries(own.map(([field, value]) => [field, forwarded(value)]));
     const definition = { ...readFields(name, fields, 'redbeat'), enabled };
     await this.#withStore((store) => store.save([definition], Date.now()));
     warnIfFlattened(definition, this.#logger);
@@ -75,7 +78,8 @@ export class CoreRedBeat {
    */
   async load(name: string): Promise<RedBeatEntry | null> {
     const texts = await this.#withStore((store) => store.read(name));
-    return texts && readEntry(texts);
+    const entry = texts && readEntry(texts);
+    return entry && { ...entry, args: received(entry.args), kwargs: received(entry.kwargs) };
   }
 
   /**

@@ -3,6 +3,7 @@
  * skeleton.ts uses too. Strings from the Python app are escaped, and appear only in string literals and comments.
  */
 import type { PythonParameter, PythonTask } from './python-app.ts';
+import { asCalled } from './value-types.ts';
 
 /**
  * Names that generated identifiers must avoid: JavaScript's reserved words, and names that the generated modules use.
@@ -46,7 +47,8 @@ if (existsSync(moved)) app.autodiscoverTasks([moved.href]);
  *
  * @param appFile - the file name of the app's module, as written in the import
  */
-export function remoteTasksModule(tasks: readonly PythonTask[], appFile: string): string {
+export function remoteTasksModule(described: readonly PythonTask[], appFile: string): string {
+  const tasks = described.map(asCalled);
   const names = exportNames(tasks);
   const remotes = tasks.map(({ name, doc, parameters, result }) => {
     const types = [argumentsType(parameters), result, ...keywordsType(parameters)].join(', ');
@@ -132,7 +134,7 @@ function isRequiredKeyword(parameter: PythonParameter): boolean {
   return parameter.kind === 'keyword' && !('default' in parameter);
 }
 
-/** Returns the names of celeriac's classes for Python's values that occur in the types. */
+/** Returns the names of celeriac's types for Python's values that occur in the types. */
 export function valueClassesIn(types: readonly string[]): string[] {
   const words = new Set(
     types
@@ -140,7 +142,7 @@ export function valueClassesIn(types: readonly string[]): string[] {
       .replace(/"(?:[^"\\]|\\.)*"/gu, '')
       .split(/\W+/u),
   );
-  return ['Decimal', 'PlainDate', 'PlainTime', 'Uuid'].filter((name) => words.has(name));
+  return ['Decimal', 'PythonValue'].filter((name) => words.has(name));
 }
 
 export function imports(tasks: readonly PythonTask[], appFile: string, helpers: readonly string[] = []): string {

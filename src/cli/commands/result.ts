@@ -11,6 +11,7 @@ import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
 import { seconds } from '../base/options.ts';
 import { printJson, printValue } from '../base/printing.ts';
 import { formatLocation } from './why.ts';
+import { forwarded } from '../../protocol/forwarding.ts';
 
 interface ResultFlags {
   readonly task?: string;
@@ -61,7 +62,7 @@ async function withReason(app: Celeriac, id: string, error: TimeoutError): Promi
 
 /** Converts a task's stored result metadata to JSON with Celery's field names. */
 function storedJson(meta: TaskMeta): Record<string, unknown> {
-  const { taskId, status, result, traceback, children, dateDone, groupId, parentId, extra } = meta;
+  const { taskId, status, result, traceback, children, dateDone, groupId, parentId, extra } = forwarded(meta);
   return {
     ...extra,
     task_id: taskId,
@@ -87,7 +88,7 @@ export async function printResult(
   try {
     const value = await result.get(timeout === undefined ? {} : { timeout });
     if (json) printJson(storedJson(await result.meta()));
-    else printValue(value);
+    else printValue(forwarded(value));
   } catch (error) {
     if (!(error instanceof TaskError)) throw error;
     if (json) printJson(storedJson(await result.meta()));

@@ -27,6 +27,7 @@ import { isObjectNotArray } from '../../util/values/objects.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { AbsentNodes } from './absent-nodes.ts';
+import { received } from '../../protocol/forwarding.ts';
 
 /** One worker's reply, keyed by its node name. */
 export type NodeReply = Readonly<Record<string, unknown>>;
@@ -262,6 +263,7 @@ export class Mailbox {
     try {
       envelope = decodeEnvelope(raw);
       body = await readBody(envelope, { accept: acceptSet(acceptContent), maxBytes: celeriacMaxMessageBytes });
+      body = received(body);
       if (!isReply(body)) throw new TypeError('it is not an object keyed by node name');
     } catch (error) {
       const reason = errorMessage(error);

@@ -12,6 +12,7 @@ import { globalSingleton } from '../../util/values/global-singleton.ts';
 import { decodeBase64, toBuffer } from '../values/bytes.ts';
 import { dateIsoformat, DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../values/typed-values.ts';
 import { refusePromise } from '../../util/async/refuse-promise.ts';
+import { asText } from '../values/as-text.ts';
 
 interface CustomType {
   readonly type: abstract new (...given: never[]) => unknown;
@@ -137,7 +138,7 @@ export function decodeTyped(type: unknown, value: unknown): unknown {
 
 function decodeCustom(marker: string, { decode }: CustomType, value: unknown): unknown {
   try {
-    return refusePromise(decode(value as never), 'decode');
+    return refusePromise(decode(asText(value) as never), 'decode');
   } catch (cause) {
     throw new DecodeError(`__value__ of type ${marker} was rejected: ${String(cause)}`, { cause });
   }

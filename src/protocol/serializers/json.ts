@@ -14,6 +14,7 @@ import { parsePythonJson } from './json-parser.ts';
 import { encodeTyped } from './json-types.ts';
 import { floatRepr, isTooLongInt, formatNumber, MAX_INT_DIGITS, WholeFloat } from '../values/python-number.ts';
 import { shareType } from '../../util/values/share-type.ts';
+import { asText } from '../values/as-text.ts';
 
 /** A function that parses JSON: `loads`, or one that returns another form of the values. */
 export type LoadJson = (text: string) => unknown;
@@ -35,8 +36,14 @@ export function loads(text: string): unknown {
   return isAsInPython(value, MAX_DEPTH) ? value : parsePythonJson(text);
 }
 
+/** Like `loads`, for a value that user code gets. @throws DecodeError */
+export function loadsAsText(text: string): unknown {
+  const value = loads(text);
+  return mayHaveTypedValue(text) ? asText(value) : value;
+}
+
 /** Returns true if the JSON may have the key `__type__`, whose characters can be written as escapes. */
-function mayHaveTypedValue(text: string): boolean {
+export function mayHaveTypedValue(text: string): boolean {
   for (let at = text.indexOf('\\u00'); at !== -1; at = text.indexOf('\\u00', at + 4)) {
     const digit = text.charAt(at + 4);
     if (digit >= '5' && digit <= '7') return true;

@@ -10,6 +10,7 @@
  *
  * Everything else keeps its structure, so the canvas code handles both forms. User code gets only the plain form.
  */
+import { types } from 'node:util';
 import { isPlainObject } from '../../util/values/objects.ts';
 import { MAX_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
@@ -20,6 +21,9 @@ import { isTypedObject, parseJsonWith, parseUntypedJson, type JsonHooks } from '
 import { decodeTyped, encodeTyped, kindOfMarker } from './json-types.ts';
 import { dumps, EncodedJson, loads, plainValue } from './json.ts';
 import { shareType } from '../../util/values/share-type.ts';
+import { asText } from '../values/as-text.ts';
+import { isTextType } from '../values/typed-values.ts';
+import { isSameValue } from '../values/same-value.ts';
 
 /** An object whose keys are not in JavaScript's order. The class tells it from a user's Map. */
 class OrderedKeys extends Map<string, unknown> {}
@@ -111,15 +115,22 @@ function partsOf(value: unknown): unknown[] | Record<string, unknown> | null {
 
 /**
  * Turns a plain form, which user code may have changed, back into the verbatim form. Each value that is still the same
- * in the same position is taken from `verbatim`.
+ * in the same position is taken from `verbatim`. That also undoes `asText`.
  */
 export function keepVerbatim<Value>(current: Value, verbatim: unknown): Value {
   return merge(current, verbatim) as Value;
 }
 
+/** Pickle and YAML have these. */
+function isCollection(value: unknown): boolean {
+  return types.isSet(value) || (types.isMap(value) && !(value instanceof OrderedKeys));
+}
+
 function merge(current: unknown, verbatim: unknown): unknown {
   if (current === verbatim) return current;
   if (verbatim instanceof WholeFloat) return Object.is(current, verbatim.value) ? verbatim : current;
+  if (isTextType(verbatim) || isCollection(verbatim))
+    return isSameValue(current, asText(verbatim)) ? verbatim : current;
   if (verbatim instanceof EncodedJson) {
     const isTyped = typeof current === 'object' && current !== null && encodeTyped(current) !== null;
     return (isTyped || isPlainObject(current)) && dumps(current) === dumps(decoded(verbatim)) ? verbatim : current;

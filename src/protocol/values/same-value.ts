@@ -1,6 +1,6 @@
-/** Compares values that may contain a Decimal or DateTime, whose private fields `isDeepStrictEqual` does not see. */
+/** Compares values that may contain a DateTime, whose private fields `isDeepStrictEqual` does not see. */
 import { isDeepStrictEqual, types } from 'node:util';
-import { DateTime, Decimal } from './typed-values.ts';
+import { DateTime } from './typed-values.ts';
 
 export function isSameValue(one: unknown, other: unknown): boolean {
   return isDeepStrictEqual(one, other) && hasSameDigits(one, other, new Set());
@@ -10,7 +10,6 @@ export function isSameValue(one: unknown, other: unknown): boolean {
 function hasSameDigits(one: unknown, other: unknown, ancestors: Set<object>): boolean {
   if (one === other || typeof one !== 'object' || one === null || ArrayBuffer.isView(one) || ancestors.has(one))
     return true;
-  if (one instanceof Decimal) return String(one) === String(other);
   if (one instanceof DateTime) return other instanceof DateTime && one.isoformat() === other.isoformat();
   const members: [unknown, unknown][] = types.isMap(one) ? [...one] : Object.entries(one);
   const otherAt = (key: unknown): unknown =>

@@ -1,30 +1,24 @@
 /**
- * zod schemas for task arguments that are Python types, such as datetime, Decimal and UUID. Each accepts the decoded
+ * zod schemas for task arguments that are Python types, such as datetime and Decimal. Each accepts the decoded
  * value or its string form, and passes the value to the handler. Celery has no equivalent.
  *
  * Each schema is created on first access, so zod is only loaded by apps that use it.
  */
 import type { z } from 'zod';
 import { keepClassNames } from '../../errors.ts';
-import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../../protocol/values/typed-values.ts';
+import { DateTime, Decimal } from '../../protocol/values/typed-values.ts';
 import { zod } from '../../util/packages.cjs';
 import { errorMessage } from '../../util/values/error-message.ts';
 
 // The schemas' messages name these classes.
-keepClassNames({ DateTime, Decimal, PlainDate, PlainTime, Uuid });
+keepClassNames({ DateTime, Decimal });
 
 /** Schemas for Python's typed values, for use in the schema of a task's arguments. */
 export const valueSchemas = lazily({
   /** A `DateTime`, or an ISO 8601 string that is converted to one. */
   dateTime: () => valueSchema(DateTime, (text) => new DateTime(text)),
-  /** A `PlainDate`, or an ISO 8601 string that is converted to one. */
-  date: () => valueSchema(PlainDate, (text) => PlainDate.from(text)),
-  /** A `PlainTime`, or an ISO 8601 string that is converted to one. */
-  time: () => valueSchema(PlainTime, (text) => new PlainTime(text)),
   /** A `Decimal`, or a string that is converted to one. */
   decimal: () => valueSchema(Decimal, (text) => new Decimal(text)),
-  /** A `Uuid`, or a string that is converted to one. */
-  uuid: () => valueSchema(Uuid, (text) => new Uuid(text)),
   /** An integer of any size. Values above 2^53 - 1 are bigints. */
   integer: () => zod().union([zod().int(), zod().bigint()]),
 });

@@ -10,6 +10,7 @@ import { joinedHeaders } from '../../protocol/task-message.ts';
 import { globalSingleton } from '../../util/values/global-singleton.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { findCurrentTask } from './context.ts';
+import { forwarded } from '../../protocol/forwarding.ts';
 
 type Headers = Readonly<Record<string, unknown>>;
 
@@ -34,7 +35,7 @@ export function sendingWith<Result>(config: HeaderConfig, headers: Headers, work
 /** Returns the headers from which a call that is sent here inherits. */
 export function currentHeaders(): Headers | undefined {
   const [override, task] = [overrides.getStore(), findCurrentTask()];
-  return override !== undefined && override.task === task ? override.headers : task?.request.headers;
+  return override !== undefined && override.task === task ? override.headers : forwarded(task?.request.headers);
 }
 
 /**

@@ -90,7 +90,7 @@ export function withRequestChanges(run: Run & { readonly logger: TaskLogger }, o
   try {
     // oxlint-disable-next-line typescript/prefer-nullish-coalescing -- as in Celery, any falsy value stands for none
     const embed = Object.fromEntries(links.map((name) => [name, forwarded(request[name]) || null]));
-    const requestChanges = encode([[], hasNewHeaders ? { headers: { ...request.headers } } : {}, embed]);
+    const requestChanges = encode([[], hasNewHeaders ? { headers: { ...forwarded(request.headers) } } : {}, embed]);
     readRequestChanges(requestChanges);
     return { ...outcome, requestChanges };
   } catch (cause) {

@@ -6,6 +6,7 @@ import type { ResultTuple } from '../../protocol/result-meta.ts';
 import { runAsCurrent, createContext, type TaskContext, type TaskRuntime } from '../../tasks/context/context.ts';
 import { inTrace, isInstrumented } from '../../tasks/tracing/instruments.ts';
 import type { Request } from '../request/request.ts';
+import { receiveRequest } from '../../tasks/outcome/received-request.ts';
 
 /** @param children - the tasks that this task has sent so far. */
 export async function runInTaskContext<T>(
@@ -15,6 +16,7 @@ export async function runInTaskContext<T>(
   children?: readonly ResultTuple[],
 ): Promise<T> {
   const taskRequest = { ...request.toTaskRequest(), ...(children === undefined ? {} : { children: [...children] }) };
+  receiveRequest(taskRequest);
   const context = createContext(request.type.definition, taskRequest, runtime);
   context.trace = request.trace;
   const run = (): Promise<T> => runAsCurrent(context, () => work(context));

@@ -13,6 +13,7 @@ import { poolCommands, type PoolCommandPorts } from './pool.ts';
 import { queueCommands, type QueueCommandPorts } from './queues.ts';
 import { revokeCommands, type RevokePorts } from './revoke.ts';
 import { taskCommands, type TaskCommandPorts } from './tasks.ts';
+import { asText } from '../../protocol/values/as-text.ts';
 
 export type PanelPorts = TaskCommandPorts &
   RevokePorts &
@@ -40,6 +41,6 @@ export function commandTable(ports: PanelPorts): CommandTable {
 function ownCommands(app: CoreApp, hostname: string): CommandTable {
   const worker = { app, hostname };
   return Object.fromEntries(
-    [...app.commands.own].map(([name, { handler }]) => [name, (args) => handler(worker, args)] as const),
+    [...app.commands.own].map(([name, { handler }]) => [name, (args) => handler(worker, asText(args))] as const),
   );
 }

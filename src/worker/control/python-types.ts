@@ -5,7 +5,7 @@
  */
 import { types } from 'node:util';
 import { PythonError } from '../../protocol/exceptions.ts';
-import { Decimal, PlainDate, PlainTime, Uuid } from '../../protocol/values/typed-values.ts';
+import { Decimal, isTextType } from '../../protocol/values/typed-values.ts';
 
 const PRIMITIVES: Readonly<Record<string, string>> = { string: 'str', boolean: 'bool', bigint: 'int' };
 
@@ -17,10 +17,8 @@ export function pyTypeName(value: unknown): string {
   if (Array.isArray(value)) return 'list';
   if (types.isDate(value)) return 'datetime';
   if (types.isUint8Array(value)) return 'bytes';
-  if (value instanceof Uuid) return 'UUID';
-  if (value instanceof Decimal) return 'Decimal';
-  if (value instanceof PlainDate) return 'date';
-  return value instanceof PlainTime ? 'time' : 'dict';
+  if (isTextType(value)) return value.pythonType;
+  return value instanceof Decimal ? 'Decimal' : 'dict';
 }
 
 export function typeError(text: string): PythonError {

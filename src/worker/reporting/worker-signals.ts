@@ -14,6 +14,7 @@ import type { Signal, SignalPayload } from '../../signals/signal.ts';
 import { signals, type RefusedMessage, type WorkerInstance } from '../../signals/signals.ts';
 import type { Request } from '../request/request.ts';
 import type { RevokeReason } from './task-events.ts';
+import { asText } from '../../protocol/values/as-text.ts';
 
 export type LifecycleSignal = 'workerInit' | 'workerReady' | 'workerShutdown';
 
@@ -45,7 +46,11 @@ export async function emitShuttingDown(
 
 export function emitReceived({ headers, args, kwargs }: Request, logger: Logger): void {
   if (!signals.taskReceived.isListened) return;
-  sendInBackground(signals.taskReceived, { sender: headers.task, request: { ...headers, args, kwargs } }, logger);
+  sendInBackground(
+    signals.taskReceived,
+    { sender: headers.task, request: asText({ ...headers, args, kwargs }) },
+    logger,
+  );
 }
 
 export function emitRevoked(
@@ -57,7 +62,7 @@ export function emitRevoked(
   if (!signals.taskRevoked.isListened) return undefined;
   const terminated = reason === 'terminated';
   const expired = reason === 'expired';
-  const request = { ...headers, args, kwargs };
+  const request = asText({ ...headers, args, kwargs });
   return signals.taskRevoked.send({ sender: request.task, request, reason, terminated, signum, expired }, logger);
 }
 
@@ -72,7 +77,7 @@ export function emitFailure(
 ): Promise<unknown> | undefined {
   if (!signals.taskFailure.isListened) return undefined;
   const payload = { sender: headers.task, taskId: headers.id, task: null, exception, args, kwargs, traceback: null };
-  return signals.taskFailure.send(payload, logger);
+  return signals.taskFailure.send(asText(payload), logger);
 }
 
 export function emitRejected(delivery: Delivery, exc: unknown, logger: Logger): void {

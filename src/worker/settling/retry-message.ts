@@ -17,7 +17,7 @@ import { Tuple } from '../../protocol/values/python-repr.ts';
 import { saferepr } from '../../protocol/values/saferepr.ts';
 import { buildTaskMessage } from '../../protocol/task-publish.ts';
 import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
-import { nextArguments } from '../../tasks/retry.ts';
+import { keepUnchanged, nextArguments } from '../../tasks/retry.ts';
 import type { Request } from '../request/request.ts';
 import type { ReceivedEventHeaders } from '../reporting/task-events.ts';
 import { CALL_HEADER, nextAttempt } from '../../protocol/origin.ts';
@@ -36,7 +36,10 @@ export async function sendRetry(
   const { options } = plan;
   const own = type.definition.options;
   const received = await verbatimArguments(request.delivery.decode());
-  const { args, kwargs } = keepVerbatim(nextArguments(plan, body, type.definition.parameters), received);
+  const { parameters } = type.definition;
+  // Only JSON has a verbatim form, and a resumed job has other arguments than its message.
+  const typed = keepUnchanged(nextArguments(plan, body, parameters), body, parameters);
+  const { args, kwargs } = received === null ? typed : keepUnchanged(typed, received, parameters);
   const current = keepVerbatim({ args: body.args, kwargs: body.kwargs }, received);
   // In pool async, `current` has the handler's changes in place, which do not make a repr custom.
   const forms = received === null || body.isRewritten ? [current] : [current, received];
@@ -78,7 +81,10 @@ export async function sendRetry(
     errbacks: body.embed.errbacks,
     chain: body.embed.chain,
     chord: body.embed.chord,
-    headers: options.headers === undefined ? custom : { ...withPassedHeaders(config, options.headers), ...call },
+    headers:
+      options.headers === undefined
+        ? custom
+        : { ...withPassedHeaders(config, keepVerbatim(options.headers, custom)), ...call },
     replyTo: typeof envelope.properties['reply_to'] === 'string' ? envelope.properties['reply_to'] : '',
     // Celery's retry messages also have `origin` as a message property. Unlike the header above, it stays null if the
     // producer sent no origin, as in protocol 1.

@@ -34,7 +34,7 @@ def spelled(user_id, userId): pass
 @app.task
 def search(keywords, **kwargs): pass
 @app.task
-def typed(orders: list[uuid.UUID], day: datetime.date): pass
+def typed(orders: list[uuid.UUID], day: datetime.date) -> uuid.UUID: pass
 `;
 const TASKS = [
   'rows',
@@ -148,9 +148,10 @@ test.each([
   expect(await python({ broker: url }, call)).toEqual(result);
 });
 
-test("a skeleton says once to convert Python's values for libraries", () => {
-  const advice = TASKS.flatMap((name) => project.read(`moved/${name}.ts`).match(/.*String\(value\).*/gu) ?? []);
-  expect(advice).toEqual([expect.stringContaining('// A PlainDate or Uuid')]);
+test('a skeleton receives UUIDs and dates as strings, and says how to return one', () => {
+  const code = project.read('moved/typed.ts');
+  expect(code).toContain("(orders: Array<string>, day: string): Promise<PythonValue<'UUID'>>");
+  expect(TASKS.filter((name) => project.read(`moved/${name}.ts`).includes('return pythonUuid('))).toEqual(['typed']);
 });
 
 test('a skeleton points to task.checkpoint.load() if the checkpoint would be among its keywords', () => {

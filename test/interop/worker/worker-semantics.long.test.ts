@@ -169,9 +169,9 @@ out(call('s.reject_once'))`);
 
   test('the arguments of an exception keep their types', async () => {
     const program = `
-from datetime import date
+from datetime import datetime
 from decimal import Decimal
-args = ('ValueError', 'x', date(2026, 1, 2), Decimal('1.10'), b'a', 2**70, float('inf'), {'a': [None]})
+args = ('ValueError', 'x', datetime(2026, 1, 2), Decimal('1.10'), b'a', 2**70, float('inf'), {'a': [None]})
 out(repr(send('s.raise', *args).get(timeout=60, propagate=False).args) == repr(args[1:]))`;
     expect(await ask(program)).toBe(true);
   });

@@ -19,6 +19,7 @@ if sys.version_info >= (3, 14):
 else:
     annotationlib = None
 
+# PlainDate, PlainTime and Uuid are placeholders, which value-types.ts replaces.
 SCALARS = [
     (bool, "boolean"), (str, "string"), ((int, float), "number"), ((bytes, bytearray), "Uint8Array"),
     (datetime.datetime, "Date"), (datetime.date, "PlainDate"), (datetime.time, "PlainTime"),

@@ -15,6 +15,7 @@ import type { Progress } from '../store/journal/call-progress.ts';
 import type { RunCheckpoint } from './run-checkpoint.ts';
 import type { RunStop } from './run-stop.ts';
 import { StartArguments } from './start-arguments.ts';
+import { asText } from '../../../protocol/values/as-text.ts';
 
 const RETRY_REFUSED =
   "the retry changes the arguments, but would inherit the saved position or steps, and so could skip work. Add checkpoint: 'keep' to go on from there, or checkpoint: 'clear' to start anew";
@@ -87,7 +88,7 @@ export class NextCall {
   /** A snooze or an automatic retry cannot say what changed arguments mean, so it gets those that the position belongs to. */
   async #restore(): Promise<void> {
     if (!(await this.#arguments.differFromRetry()) || !(await this.#hasSavedWork())) return;
-    const { args, kwargs } = await this.#arguments.read();
+    const { args, kwargs } = asText(await this.#arguments.read());
     Object.assign(this.#task.request, { args, kwargs });
     warnOnce(this.#task, RESTORED);
   }

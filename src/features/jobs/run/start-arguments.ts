@@ -9,6 +9,7 @@ import { nextArguments, type Arguments } from '../../../tasks/retry.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { digestOf, readCall, type CallConfig } from '../store/format/call.ts';
 import { isCallOf } from './replacement.ts';
+import { asText } from '../../../protocol/values/as-text.ts';
 
 export class StartArguments {
   readonly #task: TaskContext;
@@ -38,7 +39,7 @@ export class StartArguments {
     return this.#digestOf(next) !== this.#digestOf(await this.read());
   }
 
-  /** The same whether an argument is passed by position or by name. */
+  /** The same whether an argument is passed by position or by name, and whether a UUID has its type or is a string. */
   #digestOf({ args, kwargs }: Arguments): string {
     const parameters = this.#parameters;
     const names = orderedNames(parameters);
@@ -47,7 +48,7 @@ export class StartArguments {
       ...args.map((value, index) => [names[index] || String(index), value] as const),
       ...keywords.map(([keyword, value]) => [boundName(parameters, keyword), value] as const),
     ];
-    return digestOf(named.filter(([, value]) => value !== undefined).sort(([a], [b]) => (a < b ? -1 : 1)));
+    return digestOf(asText(named.filter(([, value]) => value !== undefined).sort(([a], [b]) => (a < b ? -1 : 1))));
   }
 
   get #parameters(): readonly Parameter[] {

@@ -9,12 +9,10 @@ import {
   Duration,
   EncodeError,
   loadPickle,
-  PlainDate,
-  PlainTime,
   TimeZone,
-  Uuid,
 } from '../../../../src/index.ts';
 import { MAX_OPCODES } from '../../../../src/protocol/pickle/scanner.ts';
+import { PlainDate, PlainTime, Uuid } from '../../../../src/protocol/values/typed-values.ts';
 
 const pickle = (opcodes: string): Buffer => Buffer.from(`\x80\x04${opcodes}.`, 'latin1');
 const text = (value: string): string => `\x8c${String.fromCharCode(value.length)}${value}`;

@@ -132,9 +132,9 @@ describe('a Decimal in an expression', () => {
 
 test.each([
   [new Decimal('1.10'), "Decimal('1.10')"],
-  [new Uuid('12345678123456781234567812345678'), "Uuid('12345678-1234-5678-1234-567812345678')"],
-  [new PlainDate(2026, 1, 2), "PlainDate('2026-01-02')"],
-  [new PlainTime('03:04:05.000006'), "PlainTime('03:04:05.000006')"],
+  [new Uuid('12345678123456781234567812345678'), "pythonUuid('12345678-1234-5678-1234-567812345678')"],
+  [new PlainDate(2026, 1, 2), "pythonDate('2026-01-02')"],
+  [new PlainTime('03:04:05.000006'), "pythonTime('03:04:05.000006')"],
   [new DateTime('2026-01-02T03:04:05.000006+05:30'), "DateTime('2026-01-02T03:04:05.000006+05:30')"],
 ])('console.log shows %s as Python would', (value, shown) => {
   expect(inspect({ value })).toBe(`{ value: ${shown} }`);

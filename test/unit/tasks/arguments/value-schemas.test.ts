@@ -1,14 +1,11 @@
 import { expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../../../../src/protocol/values/typed-values.ts';
+import { DateTime, Decimal } from '../../../../src/protocol/values/typed-values.ts';
 import { valueSchemas } from '../../../../src/tasks/arguments/value-schemas.ts';
 
 test.each([
   ['dateTime', new DateTime('2026-01-02T03:04:05+05:30'), '2026-01-02T03:04:05+05:30'],
-  ['date', new PlainDate(2026, 1, 2), '2026-01-02'],
-  ['time', new PlainTime('03:04:05'), '03:04:05'],
   ['decimal', new Decimal('1.10'), '1.10'],
-  ['uuid', new Uuid('12345678123456781234567812345678'), '12345678-1234-5678-1234-567812345678'],
 ] as const)('valueSchemas.%s parses both an instance and its string form', (name, value, text) => {
   const schema = z.object({ value: valueSchemas[name] });
   expect(schema.parse({ value }).value).toBe(value);

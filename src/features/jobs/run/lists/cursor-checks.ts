@@ -1,6 +1,6 @@
 /** Finds cursors that a later run would not get back as they were. */
 import { types } from 'node:util';
-import { loads } from '../../../../protocol/serializers/json.ts';
+import { loadsAsText } from '../../../../protocol/serializers/json.ts';
 import { warnOnce, type ValueOwner } from '../../../../log/warn-once.ts';
 
 /**
@@ -11,7 +11,7 @@ import { warnOnce, type ValueOwner } from '../../../../log/warn-once.ts';
  * @throws TypeError if the cursor contains a Date
  */
 export function checkCursor(task: ValueOwner, cursor: unknown, text: string, hasProgress: boolean): string | null {
-  const pairs = [...partsOf(cursor, loads(text))];
+  const pairs = [...partsOf(cursor, loadsAsText(text))];
   if (!hasProgress && pairs.some(([given]) => types.isDate(given)))
     throw new TypeError(
       'processWithCursor: the cursor contains a Date, which drops the microseconds of a database, so read would skip or repeat rows. ' +

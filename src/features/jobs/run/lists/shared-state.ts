@@ -1,5 +1,5 @@
 /** The option `state` of lists and cursors. */
-import { dumps, EncodedJson, loads } from '../../../../protocol/serializers/json.ts';
+import { dumps, EncodedJson, loadsAsText } from '../../../../protocol/serializers/json.ts';
 
 /**
  * A copy of the caller's `state`, which all items can modify, and its snapshot after the last finished item. Only the
@@ -20,7 +20,7 @@ export class SharedState<State> {
     this.#text = dumps(given);
     // Give the items a deep copy to modify. The caller's `state` option may be a module-level constant, and changes to
     // it would leak into other runs.
-    this.value = loads(this.#text) as State;
+    this.value = loadsAsText(this.#text) as State;
     this.#original = original;
     this.#atStart = textOf(original);
   }

@@ -1,6 +1,6 @@
 /** The stored form of a step's result. */
 import { EncodeError } from '../../../../errors.ts';
-import { loads } from '../../../../protocol/serializers/json.ts';
+import { loadsAsText } from '../../../../protocol/serializers/json.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
 import { encodeData } from '../lists/result-data.ts';
 
@@ -26,5 +26,5 @@ export function encodeResult(name: string, value: unknown, onReduced?: () => voi
 }
 
 export function decodeResult(text: string): unknown {
-  return text === '' ? undefined : loads(text);
+  return text === '' ? undefined : loadsAsText(text);
 }

@@ -11,6 +11,7 @@ import { maskedText, STARS } from '../../../../util/values/masked-text.ts';
 import { isPlainObject } from '../../../../util/values/objects.ts';
 import type { SecretNames } from '../../../../util/values/secret-names.ts';
 import { isError, PropertyCopier, type PropertyPath } from './error-properties.ts';
+import { asText } from '../../../../protocol/values/as-text.ts';
 
 export interface ErrorClass {
   readonly name: string;
@@ -81,7 +82,7 @@ export function maskedErrorText(task: ErrorOwner, error: unknown, text: string, 
 }
 
 export function restoreError(task: ErrorOwner, given: unknown, ports: RestorePorts): unknown {
-  const stored = given as Stored;
+  const stored = asText(given) as Stored;
   const error = restored(task, stored, ports);
   for (const path of stored.lost ?? []) watchLost(error, path, ports.onLost);
   for (const holder of [error, readSafely(error, 'response')]) addHeaderMethods(holder);

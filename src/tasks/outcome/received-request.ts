@@ -1,0 +1,25 @@
+/** Gives user code a request with strings for UUIDs, dates and times. `forwarded` returns a field with its types. */
+import { isForwarder, received } from '../../protocol/forwarding.ts';
+import { hasMetTextTypes } from '../../protocol/values/typed-values.ts';
+import { MAP_TASKS } from '../map-slices.ts';
+import type { TaskRequest } from './request.ts';
+
+/** Converts a request in place. Returns false if it has not looked at it. */
+export function receiveRequest(request: TaskRequest): boolean {
+  // These tasks only pass their arguments on.
+  if (!hasMetTextTypes() || isForwarder(request.task) || MAP_TASKS.has(request.task)) return false;
+  const { args, kwargs, headers, stamps, properties, chord, chain, callbacks, errbacks } = request;
+  Object.assign(request, {
+    args: received(args),
+    kwargs: received(kwargs),
+    headers: received(headers),
+    stamps: received(stamps),
+    properties: received(properties),
+    chord: received(chord),
+    // One by one, because user code may add to or remove from a list.
+    chain: chain?.map(received) ?? null,
+    callbacks: callbacks?.map(received) ?? null,
+    errbacks: errbacks?.map(received) ?? null,
+  });
+  return true;
+}
