@@ -157,5 +157,5 @@ describe('a crontab with a time zone or the last day of the month', () => {
 });
 
 test.each([[60], [0, 9], [{ hour: 9 }, { timezone: 'Asia/Tokyo' }]])('crontab(%j, ...) is refused', (...args) => {
-  expect(() => Reflect.apply(crontab, undefined, args)).toThrow('crontab() takes one object');
+  expect((): unknown => Reflect.apply(crontab, undefined, args)).toThrow('crontab() takes one object');
 });
