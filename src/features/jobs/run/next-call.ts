@@ -21,6 +21,7 @@ const RETRY_REFUSED =
   "the retry changes the arguments, but would inherit the saved position or steps, and so could skip work. Add checkpoint: 'keep' to go on from there, or checkpoint: 'clear' to start anew";
 const REPLACEMENT_REFUSED =
   "the replacement has another task or other arguments, but would inherit the saved position, and so could skip work. Call replace(signature, { checkpoint: 'keep' }) to go on from there, or with checkpoint: 'clear' to start anew";
+const STEPS_NOT_KEPT = "a replacement cannot keep steps. Use retry({ args, checkpoint: 'keep' })";
 const RESTORED =
   'it has changed its arguments, but a snooze or an automatic retry gets those that its position or steps belong to. To pass on a change, call task.retry() with the option checkpoint';
 
@@ -60,8 +61,10 @@ export class NextCall {
     if (plan.snooze !== undefined) return this.#restore();
     const isChanged = await this.#arguments.differFromRetry(plan);
     if (isChanged) stop.throwIfGoneOn();
-    if (plan.checkpoint === 'clear') await checkpoint.clear();
-    else if (isChanged && plan.checkpoint !== 'keep' && (await this.#hasSavedWork())) throw refusal(RETRY_REFUSED);
+    if (plan.checkpoint === 'clear') return checkpoint.clear();
+    if (!isChanged || plan.checkpoint === 'keep') return;
+    await checkpoint.beforeOtherArguments();
+    if (await this.#hasSavedWork()) throw refusal(RETRY_REFUSED);
   }
 
   /**
@@ -73,11 +76,14 @@ export class NextCall {
     const isChanged = (): Promise<boolean> => this.#arguments.differFromReplacement(signature);
     if (stop.reason !== undefined && (await isChanged())) stop.throwIfGoneOn();
     if (choice === 'clear' || (choice !== 'keep' && isDeleted) || !this.#mayHaveProgress) return;
+    if (choice !== 'keep') {
+      if (!(await isChanged())) return;
+      await this.#ports.checkpoint.beforeOtherArguments();
+    }
     const { checkpoint, fields } = await this.#read();
-    if (choice === 'keep') {
-      if (STEP_COUNT in fields)
-        throw refusal("a replacement cannot keep steps. Use retry({ args, checkpoint: 'keep' })");
-    } else if (!(STEP_COUNT in fields) && checkpoint !== null && !isEmptyCheckpoint(checkpoint) && (await isChanged()))
+    if (STEP_COUNT in fields) {
+      if (choice === 'keep') throw refusal(STEPS_NOT_KEPT);
+    } else if (choice !== 'keep' && checkpoint !== null && !isEmptyCheckpoint(checkpoint))
       throw refusal(REPLACEMENT_REFUSED);
   }
 

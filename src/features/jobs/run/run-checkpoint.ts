@@ -105,7 +105,7 @@ export class RunCheckpoint extends Checkpoint {
   async progressSaver(): Promise<((data: ProgressData) => Promise<void>) | undefined> {
     if (this.#option === false || isInHook(this.#task)) return undefined;
     if (this.#option === true) return this.claim('progress') ? (data) => this.saveProgress(data) : undefined;
-    // 1.x saved progress by default. A job that it has begun so goes on so, or its next pass would start at that position.
+    // 1.x saved progress by default. A job that has such a checkpoint goes on saving it, or its next pass would start at that position.
     const { savedBy } = (await this.#readEarlier()) ?? {};
     if (savedBy !== 'progress' && savedBy !== 'hook') return undefined;
     return async (data) =>
@@ -160,7 +160,7 @@ export class RunCheckpoint extends Checkpoint {
   async moveOn(): Promise<void> {
     if (this.#hasMovedOn) return;
     this.#hasMovedOn = true;
-    await this.#dropIf(({ isOfPause }) => isOfPause === true);
+    await this.#dropIf(({ marks }) => marks.isOfPause === true);
   }
 
   /**
@@ -168,7 +168,12 @@ export class RunCheckpoint extends Checkpoint {
    * progress replace it here.
    */
   async beforeNewPass(): Promise<void> {
-    if (this.#hasMovedOn && this.#option === undefined) await this.#dropIf(({ savedBy }) => savedBy === undefined);
+    if (this.#hasMovedOn && this.#option === undefined) await this.#dropIf(({ marks }) => marks.savedBy === undefined);
+  }
+
+  /** Call this before other arguments. Progress that 1.x has saved by default must not fail a task that only shows it. */
+  async beforeOtherArguments(): Promise<void> {
+    if (this.#option === undefined) await this.#dropIf(({ savedBy }) => savedBy === 'progress');
   }
 
   override async clear(): Promise<void> {
@@ -233,9 +238,9 @@ export class RunCheckpoint extends Checkpoint {
     else if (isPlainObject(stored.data)) await this.#write(this.#textOf({ ...stored.data, ...data }, stored.marks));
   }
 
-  async #dropIf(test: (marks: CheckpointMarks) => boolean): Promise<void> {
+  async #dropIf(test: (earlier: StoredCheckpoint) => boolean): Promise<void> {
     const earlier = await this.#readEarlier();
-    if (earlier === undefined || this.#hasSaved || !test(earlier.marks)) return;
+    if (earlier === undefined || this.#hasSaved || this.#writer === 'loop' || !test(earlier)) return;
     this.#earlier = Promise.resolve(undefined);
     await this.#write(writeClearedCheckpoint(this.#task.name));
   }

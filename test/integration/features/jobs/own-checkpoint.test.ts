@@ -303,6 +303,14 @@ describe('other arguments', () => {
     expect(await play([[step, retryWith({ args, checkpoint })], [step]])).toBe(result);
   });
 
+  test.each([
+    ['a retry', retryWith({ args })],
+    ['a replacement', replace()],
+  ])('need no option in %s for progress that 1.4.6 has saved, and start clean', async (_name, next) => {
+    const old = store({ current: 20, total: 100 }, { saved_by: 'progress' });
+    expect(await play([[old, retry], [report(50), next], [load]])).toBeNull();
+  });
+
   test('need no option if the only step has failed', async () => {
     const failing = (task: TaskContext) => task.step('import', fail);
     expect(await play([[inCatch(failing, retryWith({ args }))], [step]])).toBe('b');
@@ -323,6 +331,12 @@ describe('other arguments', () => {
 
   test('are those with which a failed job resumes', async () => {
     expect(await play([[retryWith({ args })], [fail], [table]])).toEqual(args[0]);
+  });
+
+  test('may be values that only pickle can carry', async () => {
+    shop = openShop(server.freshDb(), { acceptContent: ['json', 'pickle'] });
+    const size = (task: TaskContext) => (table(task) as Set<number>).size;
+    expect(await play([[retryWith({ args: [new Set([1, 2])], serializer: 'pickle' })], [size]])).toBe(2);
   });
 
   test('replace the first ones in a resume from Python', async () => {

@@ -1,6 +1,6 @@
 /** What a run saves after it was told to stop, and whether it can still succeed. */
 import { describe, expect, test } from '@jest/globals';
-import { Pause, SoftTimeLimitExceeded, type TaskContext } from '../../../../../src/index.ts';
+import { Pause, Retry, SoftTimeLimitExceeded, type TaskContext } from '../../../../../src/index.ts';
 import { newJob, upTo } from './runs.ts';
 
 type Action = (task: TaskContext) => unknown;
@@ -79,6 +79,15 @@ describe('after the soft limit', () => {
     ['and may finish', [save(2), save(3)], 'success', 3],
   ])('%s', async (_name, actions, ending, next) => {
     expect(await play('limit', actions)).toMatchObject({ ending, next });
+  });
+
+  test('a save counts if the handler asks for a retry and returns', async () => {
+    const retry: Action = (task) => task.retry({ throw: false });
+    expect(await play('limit', [caught(check), save(2), retry])).toEqual({
+      ending: expect.any(Retry),
+      next: 2,
+      isWarned: false,
+    });
   });
 
   test('an unfinished list fails the run, and the next one does the rest', async () => {
