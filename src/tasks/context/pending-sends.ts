@@ -2,7 +2,7 @@
  * Tracks the sends that have begun, so that neither the end of a run nor closing the app cuts off one that nobody awaits.
  * Not in Celery, whose sends are synchronous.
  */
-// A test's fake timers may stall a send, and must not stall its time limit too.
+// oxlint-disable-next-line no-restricted-imports -- a test's fake timers may stall a send, and must not stall its limit too
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { TaskRevokedError, WorkerShutdownError } from '../../errors.ts';
 import { Observed, orRejection } from '../../util/async/observed.ts';
@@ -49,7 +49,7 @@ export class PendingSends {
           end();
           resolve(result);
         },
-        async (error: Error) => {
+        async (error: unknown) => {
           shown.markHandled();
           reject(error);
           // An async function that returns the promise follows it only in the next microtask.

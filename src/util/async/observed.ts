@@ -28,6 +28,6 @@ export function orRejection<Result>(work: () => Promise<Result>): Promise<Result
   try {
     return work();
   } catch (error) {
-    return Promise.reject(error as Error);
+    return Promise.reject(error);
   }
 }

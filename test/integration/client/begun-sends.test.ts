@@ -130,6 +130,12 @@ describe('a failed send', () => {
   });
 });
 
+test('a send that begins while the app closes arrives', async () => {
+  const { app, save } = open(server.freshDb());
+  await Promise.all([app.close(), save.delay([])]);
+  expect(await app.broker.command('LLEN', 'celery')).toBe(1);
+});
+
 test('close() gives up on a send that stalls, and warns of it once', async () => {
   const { app, save, lines } = open(server.freshDb());
   beforePublish(() => new Promise(() => undefined));

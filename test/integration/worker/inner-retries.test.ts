@@ -85,6 +85,7 @@ test.each([
   ['caught retry', 'order', caughtRetry],
   ['snooze', 'order', snooze],
   ['retry', 'job', retry],
+  ['retry with arguments', 'job', (task: TaskContext) => task.retry({ args: ['ann0'] })],
 ] as const)('a %s inside run() fails the calling %s, with both names and no argument', async (_, caller, ask) => {
   const { callers, orders } = await openShop(ask);
   const error = await (await callers[caller].delay('private1')).get().catch(String);

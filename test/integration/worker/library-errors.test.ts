@@ -16,7 +16,7 @@ const { startDatabase } = await script('bootstrap/databases');
 const { silentLog } = await script('bootstrap/log');
 
 async function outcomeOf(name: string, work: () => Promise<unknown>): Promise<string> {
-  const task = new Celeriac('shop').task('work', { autoretryFor: [name] }, async () => void (await work()));
+  const task = new Celeriac('shop').task('work', { autoretryFor: [name] }, () => work().then(() => null));
   return (await runTask(task)).outcome.kind;
 }
 
@@ -29,7 +29,7 @@ test.each<[string, RequestListener | null, string]>([
   const port = await freePort();
   if (listener !== null) {
     const server = createServer(listener).listen(port, '127.0.0.1');
-    onCleanup(() => void server.close().closeAllConnections());
+    onCleanup(() => server.close().closeAllConnections());
     await once(server, 'listening');
   }
   const get = async (): Promise<string> => (await fetch(`http://127.0.0.1:${port}/`)).text();

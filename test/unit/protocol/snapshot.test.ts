@@ -47,7 +47,7 @@ test.each<[string, string, unknown, () => unknown]>([
   [
     'a key __proto__',
     'json',
-    ...changing(JSON.parse('{"__proto__": [1]}') as object, (each) => Object.values(each)[0].pop()),
+    ...changing(JSON.parse('{"__proto__": [1]}') as Record<string, number[]>, (each) => Object.values(each)[0]?.pop()),
   ],
   ['a Map', 'json', ...changing(new Map([['a', [1]]]), (map) => map.get('a')?.pop())],
   ['a Set', 'pickle', ...changing(new Set([1]), (set) => set.clear())],
