@@ -2,6 +2,7 @@
 import { Observed } from '../../util/async/observed.ts';
 import { describeReason, isIgnore, isRetry } from '../outcome/predicates.ts';
 import type { TaskLogger } from '../outcome/task-logger.ts';
+import { isInHook, isLate } from './write-guard.ts';
 
 /** A property of the run's context, because a WeakMap lookup for every run would slow the hot path. */
 const ASKED = Symbol.for('celeriac.askedReplacements');
@@ -16,6 +17,8 @@ interface Run {
  * @param replacing - rejects with Ignore once the replacement is sent
  */
 export function noteReplacement(run: Run, replacing: Promise<never>): Promise<never> {
+  // The run has its outcome, so it cannot report a refusal.
+  if (isLate(run) || isInHook(run)) return replacing;
   const shown = new Observed<never>((_, reject) => void replacing.catch(reject));
   shown.markHandled();
   (run[ASKED] ??= []).push({ replacing, shown });
