@@ -17,13 +17,18 @@ export interface Resource<Handle, Task = unknown> {
   readonly open: (task: Task) => Handle | PromiseLike<Handle>;
   /** Called after the handler has returned a serializable result. */
   readonly commit?: (handle: Handle, task: Task) => unknown;
+  /**
+   * Lets the run store steps, items and checkpoints before the `commit`, which is otherwise an error. Set it only if a
+   * rollback loses no finished work: the resource only reads, or commits by itself. @defaultValue false
+   */
+  readonly allowCheckpoints?: boolean;
   /** Called if the run did not succeed. `error` is the reason. */
   readonly rollback?: (handle: Handle, error: unknown, task: Task) => unknown;
   /** Always called last, after the commit or rollback. */
   readonly close?: (handle: Handle, task: Task) => unknown;
 }
 
-interface Opened {
+export interface OpenResource {
   readonly resource: Resource<unknown>;
   readonly handle: unknown;
   isCommitted: boolean;
@@ -36,7 +41,7 @@ export class RunResources<Task> {
   readonly #task: Task;
   readonly #report: ErrorReporter;
   readonly #pending = new Map<object, Promise<unknown>>();
-  readonly #opened: Opened[] = [];
+  readonly #opened: OpenResource[] = [];
   /** The commit or rollback that started first. A later call to either one has no effect. */
   #cleanup: Promise<void> | undefined;
 
@@ -55,10 +60,12 @@ export class RunResources<Task> {
     return opening;
   }
 
-  /** The name of an open resource that has a commit, or undefined if there is none. */
-  get uncommitted(): string | undefined {
-    const opened = this.#opened.find(({ resource, isCommitted }) => resource.commit !== undefined && !isCommitted);
-    return opened && (opened.resource.name ?? 'a resource');
+  /** The open resources whose rollback could lose finished work. */
+  get uncommitted(): readonly OpenResource[] {
+    return this.#opened.filter(
+      ({ resource, isCommitted }) =>
+        resource.commit !== undefined && resource.allowCheckpoints !== true && !isCommitted,
+    );
   }
 
   /** Commits all resources. If a commit fails, it rolls back the uncommitted ones and rejects with that error. */

@@ -35,6 +35,7 @@ beforeAll(async () => {
   );
   const files = [
     copySample('write/nestjs.md', 'tasks.module.ts'),
+    copySample('write/tasks.md', 'transaction.ts'),
     copySample('write/middleware.md', 'orders.ts'),
     copySample('reference/checkpoints.md', 'events.ts'),
   ];
@@ -87,18 +88,23 @@ test('in the transaction example, an error in the handler or the commit fails th
   const { hostname, port, username, password } = new URL(await server.create('shop'));
   const login = { PGUSER: username, PGPASSWORD: decodeURIComponent(password) };
   const printed = await output(ORDERS, { PGHOST: hostname, PGPORT: port, PGDATABASE: 'shop', ...login });
-  expect(printed).toEqual([['A1', 'check', 'unique'], [{ id: 'A1', items: 3 }]]);
+  expect(printed).toEqual([['the transaction was rolled back', 'A1', 'check', 'unique'], [{ id: 'A1', items: 3 }]]);
 }, 600_000);
 
 /** The second order fails in a statement, and the third at its commit. */
 const ORDERS = `
   import { startWorker } from 'celeriac';
-  import { sql } from './orders.js';
+  import './orders.js';
   import { app } from './tasks.js';
+  import { sql, transaction } from './transaction.js';
   await sql.unsafe(\`CREATE TABLE orders (id text UNIQUE DEFERRABLE INITIALLY DEFERRED);
     CREATE TABLE stock (items int CHECK (items >= 0)); INSERT INTO stock VALUES (5)\`);
+  app.task('orders.ignore_errors', { bind: true }, async (task) => {
+    const db = await task.resource(transaction);
+    await db.unsafe('UPDATE stock SET items = -1').catch(() => undefined);
+  });
   const worker = await startWorker(app);
-  const ends = [];
+  const ends = [await (await app.sendTask('orders.ignore_errors')).get({ timeout: 60 }).catch(({ message }) => message)];
   for (const kwargs of [{ order: 'A1', amount: 2 }, { order: 'B2', amount: 9 }, { order: 'A1' }]) {
     const result = await app.sendTask('orders.place', { kwargs });
     ends.push(await result.get({ timeout: 60 }).catch(({ message }) => /check|unique/.exec(message)?.[0] ?? message));

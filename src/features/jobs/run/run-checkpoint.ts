@@ -21,6 +21,7 @@ import { Checkpoint, type CheckpointOptions } from './journal/checkpoint.ts';
 import type { LoopStore } from './lists/item-loop.ts';
 import { mayBeReplay } from './quiet-replay.ts';
 import type { RunStop } from './run-stop.ts';
+import { beforePosition } from './steps/uncommitted.ts';
 
 /** `saveProgressCheckpoint` is the handler's own save, in the form of progress, and so goes with either. */
 type Writer = 'handler' | 'progress' | 'either' | 'loop';
@@ -147,6 +148,7 @@ export class RunCheckpoint extends Checkpoint {
   /** Saves the data of the pause point at which the run stops. */
   async saveAtPause(data: unknown): Promise<void> {
     if (this.#hasSaved) return this.save(data);
+    beforePosition(this.#task);
     const copy = loads(dumps(data));
     const stored = await this.#read();
     const isKept = stored.data !== null && stored.savedBy === 'handler';
@@ -212,6 +214,7 @@ export class RunCheckpoint extends Checkpoint {
     const text = this.#textOf(data, { savedBy });
     if (isInHook(this.#task)) return stop.hasDiscarded ? undefined : this.#merge(text);
     const isWriter = this.claim(writer);
+    if (isWriter) beforePosition(this.#task);
     const write = (): Promise<void> => {
       this.#hasSaved = true;
       return isWriter ? this.#write(text) : this.#merge(text);

@@ -1,17 +1,21 @@
 /**
  * The progress of a run, with the task's `version` under which its job has started. Each write of a step, list or checkpoint
- * carries that version, so progress without one is from before the task had the option.
+ * carries that version, so progress without one is from before the task had the option. The first run also stores its format.
  */
 import type { StoredProgress } from '../../../../backend/progress.ts';
 import { merged } from '../../../../util/values/objects.ts';
 import { Progress, type ProgressPorts, type WriteOptions } from '../../store/journal/call-progress.ts';
 import { isEmptyCheckpoint } from '../../store/format/checkpoint-format.ts';
-import { STEP_COUNT, VERSION_FIELD } from '../../store/format/journal-fields.ts';
+import { FORMAT_FIELD, STEP_COUNT, VERSION_FIELD } from '../../store/format/journal-fields.ts';
+
+const FORMAT = { [FORMAT_FIELD]: '16' };
 
 export class VersionedProgress extends Progress {
   readonly #option: number | undefined;
   /** Resolves to undefined if no earlier run has stored anything. */
   #stored: Promise<number | undefined> | undefined;
+  /** True if this run has found no progress. Undefined until it has looked. */
+  #isFirst: boolean | undefined;
 
   /** @param option - the task's present `version` */
   constructor(ports: ProgressPorts, option: number | undefined) {
@@ -26,13 +30,34 @@ export class VersionedProgress extends Progress {
     ));
   }
 
+  /** Call this if the start of the job has found no progress, which spares the run its read. */
+  noteBlank(): void {
+    this.#isFirst = true;
+  }
+
+  /** Resolves to true if the job has progress that a release before 2.0, or Python, has begun. */
+  async isBegunBy1x(): Promise<boolean> {
+    if (this.#isFirst === true || (await this.storedVersion()) === undefined) return false;
+    return !(FORMAT_FIELD in (await this.readSome([FORMAT_FIELD])));
+  }
+
+  override async readCheckpoint(): Promise<string | null> {
+    const text = await super.readCheckpoint();
+    // Both a journal and a pause before the start leave an empty checkpoint.
+    this.#isFirst ??=
+      text === null || (isEmptyCheckpoint(text) && !(STEP_COUNT in (await this.readSome([STEP_COUNT]))));
+    return text;
+  }
+
   override async read(): Promise<StoredProgress> {
     const stored = await super.read();
     this.#stored ??= Promise.resolve(versionOf(stored));
+    this.#isFirst ??= versionOf(stored) === undefined;
     return stored;
   }
 
-  override write(checkpoint: string, options: WriteOptions = {}): Promise<StoredProgress> {
+  override write(checkpoint: string, given: WriteOptions = {}): Promise<StoredProgress> {
+    const options = this.#isFirst === true ? merged(given, { fields: merged(given.fields ?? {}, FORMAT) }) : given;
     if (this.#option === undefined) return super.write(checkpoint, options);
     return this.storedVersion().then((version = this.#option) =>
       super.write(
@@ -40,6 +65,11 @@ export class VersionedProgress extends Progress {
         merged(options, { fields: merged(options.fields ?? {}, { [VERSION_FIELD]: String(version) }) }),
       ),
     );
+  }
+
+  override clear(): Promise<void> {
+    this.#isFirst = true;
+    return super.clear();
   }
 }
 

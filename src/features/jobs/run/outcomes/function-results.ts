@@ -8,19 +8,22 @@ import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { withoutAutoretry } from '../../../../tasks/retry.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
 import { warnOfLosses } from '../lists/result-data.ts';
+import type { SentResults } from '../lists/sent-results.ts';
 import type { Journal } from '../journal/journal.ts';
 import { isOfAttempt } from './step-failures.ts';
-import { encodeResult } from './step-result.ts';
+import { decodeResult, encodeResult } from './step-result.ts';
 
 export class FunctionResults {
   readonly #task: TaskContext;
   readonly #journal: Journal;
+  readonly #sent: SentResults;
   /** The steps whose results this run could not store. */
   #unstored: Set<string> | undefined;
 
-  constructor(task: TaskContext, journal: Journal) {
+  constructor(task: TaskContext, journal: Journal, sent: SentResults) {
     this.#task = task;
     this.#journal = journal;
+    this.#sent = sent;
   }
 
   /** Call this before a step's function. @throws EncodeError if the function has returned before, in vain. */
@@ -34,11 +37,22 @@ export class FunctionResults {
     this.#journal.saveNote('unstored', name, undefined).catch(() => undefined);
   }
 
+  decode(name: string, text: string): unknown {
+    return this.#sent.revive(decodeResult(text), this.#journal.notes('sent').get(name));
+  }
+
   /** @throws EncodeError */
   encode(name: string, value: unknown): string {
     const task = this.#task;
     try {
-      return warnOfLosses(task, `the result of step "${name}"`, (onReduced) => encodeResult(name, value, onReduced));
+      const text = warnOfLosses(task, `the result of step "${name}"`, (onReduced) =>
+        encodeResult(name, value, onReduced),
+      );
+      const mark = this.#sent.markOf(value, text);
+      // The result is written with it, and meets the same error.
+      if (mark !== undefined || this.#journal.notes('sent').has(name))
+        this.#journal.saveNote('sent', name, mark).catch(() => undefined);
+      return text;
     } catch (error) {
       const message = `${errorMessage(error)}. Its function has done its work, so only a resume or a new call runs it again`;
       (this.#unstored ??= new Set()).add(name);

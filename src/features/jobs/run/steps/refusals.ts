@@ -1,5 +1,6 @@
 /** The ways in which a step refuses to start. */
 import { IllegalStateError } from '../../../../errors.ts';
+import { withoutAutoretry } from '../../../../tasks/retry.ts';
 import type { ActivityKind } from '../tree/activity.ts';
 import type { Block } from '../tree/block.ts';
 
@@ -9,6 +10,19 @@ export function duplicateError(name: string, kind?: ActivityKind): IllegalStateE
       ? 'A value or a default uses up its name. In a loop of reminders, number the names, or give no default and catch the TimeoutError'
       : "In a loop, add the item's id to the name. To try several steps again, put them into one step";
   return new IllegalStateError(`step "${name}" is used twice in one run. ${advice}`);
+}
+
+const QUEUE_ADVICE =
+  'If a queue or pool calls it, wrap that callback in AsyncResource.bind() of node:async_hooks, or use the queue inside its items';
+
+export function secondLoopError(kind: string): IllegalStateError {
+  const text = `a second ${kind} has started in the same handler, step or item, and could get the progress of the first. Give each a step of its own: task.step(name, () => ...). ${QUEUE_ADVICE}`;
+  return withoutAutoretry(new IllegalStateError(text));
+}
+
+export function lostLoopError(kind: string): IllegalStateError {
+  const text = `it is unknown to which step or item a ${kind} belongs, so it could get the progress of another. Give it a step of its own. ${QUEUE_ADVICE}`;
+  return withoutAutoretry(new IllegalStateError(text));
 }
 
 export function endedError(name: string): IllegalStateError {

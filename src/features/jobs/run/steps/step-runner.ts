@@ -5,6 +5,7 @@ import { isRetry } from '../../../../tasks/outcome/predicates.ts';
 import { endOfTurn } from '../../../../util/async/turns.ts';
 import { merged } from '../../../../util/values/objects.ts';
 import type { Journal } from '../journal/journal.ts';
+import type { SentResults } from '../lists/sent-results.ts';
 import { FunctionResults } from '../outcomes/function-results.ts';
 import { ReplayOrder } from '../outcomes/replay-order.ts';
 import { StepFailures } from '../outcomes/step-failures.ts';
@@ -23,6 +24,8 @@ export interface StepRunnerPorts {
 }
 
 export interface StepStart extends StepPlace {
+  /** True if `parent` only stands in for a block that is unknown. */
+  readonly isLost: boolean;
   /** Returns the interruption, or the end of the run, that keeps the step from making an attempt. */
   readonly obstacle: () => unknown;
   /** Called if the step has no stored outcome, before its first attempt in this run. */
@@ -34,13 +37,13 @@ export class StepRunner {
   /** A bare retry answers no timeout up to this order: it came from a later list, or in the middle of the replay. */
   #lastUnanswered = 0;
 
-  constructor(ports: StepRunnerPorts, waits: OpenWaits) {
+  constructor(ports: StepRunnerPorts, waits: OpenWaits, sent: SentResults) {
     const { task, journal } = ports;
     this.#parts = merged(ports, {
       waits,
       children: new ChildCalls(task, journal, waits),
       failures: new StepFailures(task, journal),
-      results: new FunctionResults(task, journal),
+      results: new FunctionResults(task, journal, sent),
       replays: new ReplayOrder(task, journal),
     });
   }
@@ -81,6 +84,11 @@ export class StepRunner {
       const result = await new StepAttempt(this.#parts, step).run();
       if (result !== undefined) return result;
     }
+  }
+
+  /** Returns what the handler gets for an encoded result. */
+  decode(name: string, text: string): unknown {
+    return this.#parts.results.decode(name, text);
   }
 
   /** Runs a list or cursor, which counts as a start after the timeouts so far. */
@@ -128,11 +136,11 @@ export class StepRunner {
   }
 
   /** Returns an error if the stored data under this name belongs to another step. */
-  #refusal({ name, work, parent }: StepStart): Error | undefined {
+  #refusal({ name, work, parent, isLost }: StepStart): Error | undefined {
     const { task, journal, children } = this.#parts;
     const item = parent.nearest('item')?.path;
     const isOwn = (journal.notes('owner').get(name) ?? parent.path) === parent.path;
-    if (!isOwn || (journal.notes('item').get(name) ?? item) !== item) return duplicateError(name);
+    if (!isOwn || (!isLost && (journal.notes('item').get(name) ?? item) !== item)) return duplicateError(name);
     const record = work.kind === 'value' && !task.isCapturing ? journal.stepOf(name) : undefined;
     // Any stored result would pass for an approval.
     if (record?.state === 'completed' && record.kind !== 'value')

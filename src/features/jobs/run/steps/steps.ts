@@ -1,28 +1,30 @@
 /**
- * Starts the steps, lists and cursors of one run, and ends that run. A loop's place in the journal is its order within its
- * block (tree/block.ts). A later run skips finished steps and items, so one counter for the whole run would hand a list the
- * progress of another.
+ * Starts the steps, lists and cursors of one run, and ends that run. A step is known by its name, wherever it starts. A loop
+ * is known only by its block (tree/block.ts), so a block has one list and one cursor, and a loop whose block is unknown is refused.
  */
+import type { CoreApp } from '../../../../client/app.ts';
 import { warnOnce } from '../../../../log/warn-once.ts';
-import { partsOf } from '../../../../tasks/context/context.ts';
+import { findCurrentTask, partsOf } from '../../../../tasks/context/context.ts';
 import { cutReason, untilCut } from '../../../../tasks/context/cut.ts';
 import { isInHook, isLate } from '../../../../tasks/context/write-guard.ts';
-import { describeReason, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
+import { describeReason, isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
 import type { Activity } from '../tree/activity.ts';
-import { Block, isSoftLimit } from '../tree/block.ts';
+import { Block, isSoftLimit, type Location } from '../tree/block.ts';
 import type { LoopPlace, LoopStore } from '../lists/item-loop.ts';
+import { SentResults } from '../lists/sent-results.ts';
 import { OpenWaits } from '../waits/open-waits.ts';
 import { endingOf } from './run-ending.ts';
-import { decodeResult } from '../outcomes/step-result.ts';
-import { duplicateError, endedError, interrupting, rethrow } from './refusals.ts';
+import { duplicateError, endedError, interrupting, lostLoopError, rethrow, secondLoopError } from './refusals.ts';
 import { StepRunner, type StepRunnerPorts } from './step-runner.ts';
 import type { Work } from './step-work.ts';
-import { warnIfUncommitted } from './uncommitted.ts';
+import { beforeFinish, refuseStart } from './uncommitted.ts';
 import { warnOfUnreplayed } from './unreplayed.ts';
 
 export interface StepPorts extends StepRunnerPorts {
   /** Stores the first list outside a step, in the form that Python reads. */
   readonly checkpoint: LoopStore;
+  /** Resolves to true if the job may have several lists in a block, because an earlier release has begun it. */
+  readonly isBegunBy1x: () => Promise<boolean>;
   /** Called if the handler goes on after it was cut off, with the idle time that would have sufficed. */
   readonly onLate: (idleMs: number) => void;
   /** Called when a step returns its encoded result to the handler, or throws. */
@@ -46,6 +48,8 @@ export class Steps {
   readonly #root: Block;
   readonly #waits: OpenWaits;
   readonly #runner: StepRunner;
+  readonly #sent: SentResults;
+  readonly #strays = new Set<unknown>();
   readonly #starts = new Map<string, Start>();
   /** The waits that have failed before the handler awaited them. */
   readonly #unseenFailures = new Map<Activity, unknown>();
@@ -59,7 +63,8 @@ export class Steps {
     const { task, journal, onLate } = (this.#ports = ports);
     const onCut = (snooze: unknown): void => this.#root.interrupt(snooze);
     const waits = (this.#waits = new OpenWaits({ task, idleMs: () => journal.idleMs, onCut, onLate }));
-    this.#runner = new StepRunner(ports, waits);
+    this.#sent = new SentResults((tuple) => (task.app as CoreApp).canvas.results.read(tuple));
+    this.#runner = new StepRunner(ports, waits, this.#sent);
     this.#root = new Block(
       {
         // Reading `task.signal` would count as the handler's use of it (../run-stop.ts).
@@ -73,6 +78,8 @@ export class Steps {
           ),
         stopIfCutOff: () => waits.stopIfCutOff(),
         isCutOff: () => cutReason(task) !== undefined && !isInHook(task),
+        isInRun: () => findCurrentTask() === task,
+        strays: this.#strays,
       },
       waits.root,
     );
@@ -90,11 +97,13 @@ export class Steps {
 
   /** Records a pause, snooze or retry in the caller's block. */
   interrupt(reason: unknown): void {
-    this.#root.caller.block.interrupt(reason);
+    const { location } = this.#root;
+    location.block.interrupt(reason);
+    this.#noteThrown(location, reason);
   }
 
   /** @param describe - checks the arguments, and returns what the step does */
-  step<Result>(name: string, describe: () => Work): Promise<Result> {
+  step<Result>(given: string, describe: () => Work): Promise<Result> {
     const stopped = this.#waits.stopIfCutOff();
     if (stopped !== undefined) return stopped;
     let work: Work;
@@ -103,9 +112,13 @@ export class Steps {
     } catch (error) {
       return Promise.reject(error instanceof Error ? error : new Error(String(error)));
     }
-    const { block: parent, activity: outer } = this.#root.caller;
-    const activity = outer.open(work.kind, name);
-    const step = activity.track(this.#start(name, work, parent, activity) as Promise<Result>);
+    // Redis stores half of an emoji as U+FFFD, so the next run would not find the step under the given name.
+    const name = given.toWellFormed();
+    if (work.kind === 'call') work = { ...work, name };
+    const { location } = this.#root;
+    location.block.hasParts = true;
+    const activity = location.activity.open(work.kind, name);
+    const step = activity.track(this.#start(name, work, location, activity) as Promise<Result>);
     if (work.kind === 'step') return step;
     // Handlers start a call early and await it later. Its error must not end the process in between.
     void Promise.prototype.then.call(step, undefined, (error: unknown) => {
@@ -118,18 +131,23 @@ export class Steps {
     const stopped = this.#waits.stopIfCutOff();
     if (stopped !== undefined) return stopped;
     const { journal, checkpoint, task } = this.#ports;
-    const { block: parent, activity: outer } = this.#root.caller;
+    const location = this.#locateLoop();
+    const { block: parent, activity: outer } = location;
     const siblings = parent.loops[kind];
     const isFirstList = parent === this.#root && kind === 'list' && siblings.length === 0;
     const path = `${parent.path}/${kind}${siblings.length}`;
-    siblings.push(path);
+    const isSecond = siblings.push(path) > 1;
+    const beside = parent.onlyRunning?.kind === 'step' ? parent.onlyRunning.path : undefined;
+    parent.hasParts = true;
     const interruption = this.#interruptionOf(parent);
     if (interruption !== undefined) return rethrow(interruption);
     const activity = outer.open('loop');
     const seen = this.#seen.get(path) ?? new WeakMap();
     const place: LoopPlace = {
       seen,
+      sent: this.#sent,
       checkpoint: isFirstList ? checkpoint : journal.loop(path),
+      isInHandler: parent === this.#root,
       isNested: parent.nearest('item') !== undefined,
       hasEnded: () => this.#hasEnded(parent),
       activity,
@@ -137,21 +155,36 @@ export class Steps {
       drop: (paths) => journal.drop(paths),
       inItem: async (key, itemActivity, work) => {
         const item = parent.open('item', `${path}/${JSON.stringify(key)}`, itemActivity);
+        refuseStart(task, item);
         await item.run(work);
-        warnIfUncommitted(task);
+        const committing = beforeFinish(task, item);
+        if (committing !== undefined) await committing;
         // `runTask` returns the results of all steps.
         return journal.hasStepsIn(item.path) && !task.isCapturing ? [...item.loopPaths, item.path] : item.loopPaths;
       },
     };
-    return activity.track(
-      this.#runner
-        .loop(() => run(place))
-        .catch((error: unknown) => {
-          this.#seen.set(path, seen);
-          parent.noteThrown(error);
-          throw error;
-        }),
+    const checkAndRun = async (): Promise<Result> => {
+      // A hook has no next run, and 1.x told the loops of a block apart by their order.
+      if (isSecond && !location.isLost && !isInHook(task) && !(await this.#ports.isBegunBy1x()))
+        throw interrupting(parent, secondLoopError(kind));
+      if (location.isLost || (beside !== undefined && (await this.#isBesideAnother(path, beside))))
+        throw interrupting(parent, lostLoopError(kind));
+      const result = await run(place);
+      parent.unfinishedLoops.delete(activity);
+      return result;
+    };
+    parent.unfinishedLoops.set(activity, undefined);
+    const loop = activity.track(
+      this.#runner.loop(checkAndRun).catch((error: unknown) => {
+        this.#seen.set(path, seen);
+        parent.unfinishedLoops.set(activity, error);
+        this.#noteThrown(location, error);
+        throw error;
+      }),
     );
+    // If nothing awaits the loop, its block reports the error.
+    void Promise.prototype.then.call(loop, undefined, () => undefined);
+    return loop;
   }
 
   /** Rejects if the handler has returned although its run is unfinished. */
@@ -160,6 +193,7 @@ export class Steps {
     const { activity } = this.#root;
     this.#runner.endReplay();
     if (activity.hasChildren) await untilCut(task, () => this.#root.awaitSteps());
+    this.#root.checkLoops();
     const interruption = this.#interruptionOfRun();
     if (interruption !== undefined) throw interruption as unknown;
     this.#waits.close();
@@ -187,6 +221,7 @@ export class Steps {
       );
     if (isSuspension(error)) warnOfUnreplayed(this.#ports.task, this.#ports.journal, this.#starts, this.#beganAtMs);
     this.#hasThrown = true;
+    this.#strays.clear();
     this.#runner.endReplay();
     this.#waits.stopSuspending();
     const saving = this.#ports.beforeDrain(isSuspension(error));
@@ -199,7 +234,9 @@ export class Steps {
     return isSuspension(error) ? this.#waits.snooze() : error;
   }
 
-  async #start(name: string, work: Work, parent: Block, activity: Activity): Promise<unknown> {
+  async #start(name: string, work: Work, location: Location, activity: Activity): Promise<unknown> {
+    const parent = location.block;
+    const isLost = location.isLost || parent.hasReturned;
     const earlier = this.#starts.get(name);
     if (earlier !== undefined && !mayStartAgain(earlier, parent)) {
       await this.#reserveName(name, earlier.parent, parent);
@@ -211,15 +248,46 @@ export class Steps {
     try {
       const obstacle = (): unknown => (this.#hasEnded(parent) ? endedError(name) : this.#interruptionOf(parent));
       const onAttempt = (): void => void (start.isNew = true);
-      const result = await this.#runner.resultOf({ name, work, parent, activity, obstacle, onAttempt });
+      const result = await this.#runner.resultOf({ name, work, parent, activity, obstacle, onAttempt, isLost });
       this.#ports.onOutcome(name, start, result);
-      return decodeResult(result);
+      return this.#runner.decode(name, result);
     } catch (error) {
       start.hasThrown = true;
       this.#ports.onOutcome(name, start);
-      parent.noteThrown(error);
+      this.#noteThrown(location, error);
       throw error;
     }
+  }
+
+  /**
+   * A block that has returned does not await the code that still has its context, so that code may be another block's too.
+   * If the real block catches the interruption, it must not count as finished.
+   */
+  #noteThrown({ block, isLost }: Location, error: unknown): void {
+    block.noteThrown(error);
+    const isInterruption = isPause(error) || isRetry(error) || (error !== undefined && error === block.interruption);
+    if (isInterruption && (isLost || block.hasReturned) && !this.#hasThrown) this.#strays.add(error);
+  }
+
+  /** Lost code that starts a loop is in the innermost running block, unless several run side by side. */
+  #locateLoop(): Location {
+    const root = this.#root;
+    const { location, innermost } = root;
+    if (!location.isLost && !location.block.hasReturned) return location;
+    const block = innermost ?? root;
+    return { block, activity: block.activity, isLost: innermost === undefined };
+  }
+
+  /**
+   * A callback has the context of the code that has opened its connection. So if that is the handler, the lists of all
+   * steps land there. They pass for one list if each run reaches only one, but the step beside them differs.
+   */
+  async #isBesideAnother(path: string, beside: string): Promise<boolean> {
+    const { journal } = this.#ports;
+    await journal.load();
+    const earlier = journal.notes('owner').get(path);
+    if (earlier === undefined) await journal.saveNote('owner', path, beside);
+    return earlier !== undefined && earlier !== beside;
   }
 
   /** The next run may skip the step or item that used the name first. The second use must not get its result then. */

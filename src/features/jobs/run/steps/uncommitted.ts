@@ -1,16 +1,81 @@
-/** Warns of work that counts as finished, while the transaction that holds it can still be rolled back. */
-import { warnOnce } from '../../../../log/warn-once.ts';
+/** Keeps work from being stored as finished while the transaction that holds it can still be rolled back. */
+import { IllegalStateError } from '../../../../errors.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
+import type { OpenResource } from '../../../../tasks/context/resources.ts';
+import { withoutAutoretry } from '../../../../tasks/retry.ts';
+import { globalSingleton } from '../../../../util/values/global-singleton.ts';
+import type { Block } from '../tree/block.ts';
+import { interrupting } from './refusals.ts';
 
-/** Call this when the function of a step or item has returned. @param step - undefined for an item */
-export function warnIfUncommitted(task: TaskContext, step?: string): void {
-  const resource = task.resources?.uncommitted;
+type Ending = 'commit' | 'rollback';
+type Session = Record<Ending, () => unknown>;
+
+/** For each session of a DatabaseTask, how it has last ended a transaction. Null if progress has been stored since. */
+const sessions = globalSingleton('databaseSessions', () => new WeakMap<object, Ending | null>());
+
+/** Observes the commits and rollbacks that a handler makes itself. */
+export function watchSession<Db extends Session>(session: Db): Db {
+  // A pool may hand out the same session again.
+  for (const ending of sessions.has(session) ? [] : (['commit', 'rollback'] as const)) {
+    const note = <Value>(value: Value): Value => (sessions.set(session, ending), value);
+    const apply = (method: () => unknown, self: unknown, args: []): unknown => {
+      const done = Reflect.apply(method, self, args) as Partial<PromiseLike<unknown>> | undefined;
+      return typeof done?.then === 'function' ? Promise.resolve(done).then(note) : note(done);
+    };
+    Reflect.set(session, ending, new Proxy(session[ending], { apply }));
+  }
+  sessions.set(session, null);
+  return session;
+}
+
+/** Call this before the function of a step or item, which must have no effect if its end could not be stored. */
+export function refuseStart(task: TaskContext, block: Block): void {
+  const open = uncommitted(task).find(({ handle }) => !sessions.has(handle as object));
+  if (open !== undefined) throw interrupting(block, refusal(nameOf(block), open));
+}
+
+/** Call this before a step or item is stored as finished. A rollback will do, because it has undone only their own work. */
+export function beforeFinish(task: TaskContext, block: Block): Promise<unknown> | undefined {
+  const open = uncommitted(task);
+  if (open.length === 0) return undefined;
+  refuseStart(task, block);
+  return Promise.all(
+    open.map(async (each) => {
+      const session = each.handle as Session;
+      if (sessions.get(session) === null) {
+        if (!block.hasParts) throw interrupting(block, refusal(nameOf(block), each));
+        // The last item of its list has used up the commit. The code after that list may have written more, or nothing.
+        await session.commit();
+      }
+      sessions.set(session, null);
+    }),
+  );
+}
+
+/** Call this before the handler's position is saved. */
+export function beforePosition(task: TaskContext): void {
+  for (const open of uncommitted(task)) {
+    if (sessions.get(open.handle as object) !== 'commit') throw refusal('the checkpoint', open);
+    sessions.set(open.handle as object, null);
+  }
+}
+
+function uncommitted(task: TaskContext): readonly OpenResource[] {
   // A direct call has no next run.
-  if (resource === undefined || task.request.calledDirectly) return;
-  const kind = step === undefined ? 'item' : 'step';
-  warnOnce(
-    task,
-    `${step === undefined ? 'an item' : `step "${step}"`} has finished while ${resource} is not committed. A wait, retry, pause or crash would roll back what the ${kind} has written there, but not run it again. Begin and commit a transaction inside one ${kind}`,
-    'uncommitted work',
+  return task.resources === undefined || task.request.calledDirectly ? [] : task.resources.uncommitted;
+}
+
+function nameOf({ kind, path }: Block): string {
+  return kind === 'step' ? `step ${path}` : 'an item';
+}
+
+function refusal(what: string, { resource: { name = 'a resource' }, handle }: OpenResource): Error {
+  const cure = sessions.has(handle as object)
+    ? 'Call its commit() at the end of each step or item, and before each save'
+    : 'Begin and commit a transaction inside each step or item instead';
+  return withoutAutoretry(
+    new IllegalStateError(
+      `${what} cannot be stored while ${name} is not committed, because a rollback would lose that work for good. ${cure}. If it only reads, or commits by itself, set allowCheckpoints`,
+    ),
   );
 }

@@ -2,11 +2,16 @@
  * A block is the code of a handler, a step or an item. This file owns the rule for interruptions: a pause, snooze, retry
  * or abort is recorded in the block where it happens and in all blocks around it. None of them can finish afterwards,
  * whatever its code catches.
+ *
+ * Code is matched to its block by the async context. A queue or a pool that calls back in the context of an earlier caller
+ * breaks that link, and the code then counts as *lost*.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { SoftTimeLimitExceeded } from '../../../../errors.ts';
+import { IllegalStateError, SoftTimeLimitExceeded } from '../../../../errors.ts';
 import { never } from '../../../../tasks/context/cut.ts';
 import { isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
+import { withoutAutoretry } from '../../../../tasks/retry.ts';
+import { errorMessage } from '../../../../util/values/error-message.ts';
 import type { Activity } from './activity.ts';
 
 export interface BlockPorts {
@@ -18,12 +23,21 @@ export interface BlockPorts {
   /** Returns a promise that never settles if the run was cut off, and otherwise undefined. */
   readonly stopIfCutOff: () => Promise<never> | undefined;
   readonly isCutOff: () => boolean;
+  /** Returns true if the caller has the async context of this run. */
+  readonly isInRun: () => boolean;
+  /** The interruptions of lost code that no block has thrown yet. Any running block may have caught them. */
+  readonly strays: Set<unknown>;
 }
 
 /** The block and the activity in which code is running. */
 export interface Position {
   readonly block: Block;
   readonly activity: Activity;
+}
+
+export interface Location extends Position {
+  /** True if the position is only the handler's, because the caller's block is unknown. */
+  readonly isLost: boolean;
 }
 
 const current = new AsyncLocalStorage<Position>();
@@ -35,11 +49,19 @@ export class Block {
   readonly activity: Activity;
   /** The paths of the lists and cursors that have started in this block. */
   readonly loops: Record<'list' | 'cursor', string[]> = { list: [], cursor: [] };
+  /** The lists and cursors of this block that have not succeeded, with the errors of those that have failed. */
+  readonly unfinishedLoops = new Map<Activity, unknown>();
+  /** True once a step, list or cursor has started in this block. */
+  hasParts = false;
   readonly #ports: BlockPorts;
+  /** The steps and items directly inside this block whose functions are running. */
+  #running: Set<Block> | undefined;
   readonly #chain: readonly Block[];
   #failedSteps: Set<string> | undefined;
   #interruption: unknown;
   #hasThrown = false;
+  #hasReturned = false;
+  #hasFinished = false;
 
   constructor(
     ports: BlockPorts,
@@ -59,6 +81,28 @@ export class Block {
   get caller(): Position {
     const position = current.getStore();
     return position?.block.isWithin(this) === true ? position : { block: this, activity: this.activity };
+  }
+
+  /** Like `caller`, but it does not trust the context of another run, or of a block that has finished. */
+  get location(): Location {
+    const { block, activity } = this.caller;
+    const isLost = block === this ? !this.#ports.isInRun() : block.#hasFinished;
+    return isLost ? { block: this, activity: this.activity, isLost } : { block, activity, isLost };
+  }
+
+  /** The only step or item whose function is running directly inside this block. */
+  get onlyRunning(): Block | undefined {
+    return this.#running?.size === 1 ? [...this.#running][0] : undefined;
+  }
+
+  /** The innermost running block within this one, or undefined if several run side by side. */
+  get innermost(): Block | undefined {
+    return (this.#running?.size ?? 0) === 0 ? this : this.onlyRunning?.innermost;
+  }
+
+  /** True if the block's function has returned. The block may still wait for its steps. */
+  get hasReturned(): boolean {
+    return this.#hasReturned;
   }
 
   /** This block, and those around it up to the handler. */
@@ -122,6 +166,17 @@ export class Block {
     return current.run({ block: this, activity }, work);
   }
 
+  /** Call this when the block's code has returned. Nothing else would notice that the items of a forgotten list are missing. */
+  checkLoops(): void {
+    for (const [{ isAwaited }, error] of this.unfinishedLoops) {
+      if (isAwaited) continue;
+      const state = error === undefined ? 'still runs' : `has failed (${errorMessage(error)})`;
+      const who = this.kind === 'step' ? `step ${this.path}` : `the ${this.kind}`;
+      const text = `${who} has returned without awaiting its list or cursor, which ${state}. Add await or return`;
+      this.interrupt(withoutAutoretry(new IllegalStateError(text)));
+    }
+  }
+
   /** Call this when the block's code has returned. If the run is suspended meanwhile, it never settles. */
   async awaitSteps(): Promise<void> {
     const { onEarlyReturn, onRepeat, isCutOff } = this.#ports;
@@ -134,18 +189,27 @@ export class Block {
 
   /** Runs the code of a step or item. Rejects unless that code has run to its end. */
   async run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
-    const { signal, stopIfCutOff } = this.#ports;
+    const { signal, stopIfCutOff, strays } = this.#ports;
     const { activity } = this;
+    const parent = this.#chain[1] as Block;
+    if (activity.kind === 'step' || activity.kind === 'item') (parent.#running ??= new Set()).add(this);
     try {
       const result = await this.enter(activity, work);
+      this.#hasReturned = true;
+      parent.#running?.delete(this);
       const stopped = stopIfCutOff();
       if (stopped !== undefined) return await stopped;
+      for (const reason of strays) this.interrupt(reason);
       if (activity.hasChildren) await this.awaitSteps();
+      this.checkLoops();
       // Many libraries end early and quietly when their signal aborts.
       if (signal.aborted) this.interrupt(signal.reason);
       if (this.#interruption !== undefined) throw this.#interruption as unknown;
+      this.#hasFinished = true;
       return result;
     } catch (error) {
+      parent.#running?.delete(this);
+      if (!this.#hasReturned) strays.delete(error);
       await stopIfCutOff();
       this.noteThrown(error);
       // After an interruption, the other branches go on as far as they can, which the next run need not repeat.

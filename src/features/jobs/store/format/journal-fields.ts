@@ -15,6 +15,7 @@
  *   celeriac:values              the number of those values
  *   celeriac:idle                the milliseconds for which a run must be idle before it is suspended, if not the default
  *   celeriac:version             the task's `version` under which the job has started, if the task has that option
+ *   celeriac:format              the stored format of the run that has begun the job. Absent before format 16
  *   celeriac:loop:<path>         the progress of a list or cursor
  *   celeriac:loop:<path>\n<id>   the collected result of an item
  *
@@ -36,6 +37,7 @@ export const ARRIVAL_PREFIX = 'celeriac:arrival:';
 export const VALUE_COUNT = 'celeriac:values';
 export const IDLE_FIELD = 'celeriac:idle';
 export const VERSION_FIELD = 'celeriac:version';
+export const FORMAT_FIELD = 'celeriac:format';
 export const LOOP_PREFIX = 'celeriac:loop:';
 
 export const MAX_SHOWN_STEPS = 1000;
@@ -44,7 +46,7 @@ export const OF_RUN = '';
 
 /** The notes that a step can have. Paths are stored as they are, and the others as JSON. */
 export interface StepNotes {
-  /** For a name that was used twice, the path of the step or item that used it first. */
+  /** For a name that was used twice, the path of the step or item that used it first. Under the path of a loop, that of the step beside which it started. */
   readonly owner: string;
   /** The path of the nearest item around the step. The step is deleted once that item is saved. */
   readonly item: string;
@@ -62,6 +64,8 @@ export interface StepNotes {
   readonly place: Place & { readonly parent?: string | undefined };
   /** Set if the function has returned a result that cannot be stored. It outlasts a retry. */
   readonly unstored: { readonly parentId: string; readonly message: string };
+  /** The paths of the result objects of sends within the step's result (run/lists/sent-results.ts). */
+  readonly sent: readonly (readonly string[])[];
   /** True for a wait whose result was deleted with its item, although its value stays. False if its result is its default. */
   readonly received: boolean;
   /** Has the name OF_RUN. */
@@ -85,6 +89,7 @@ export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
   retry: 'celeriac:retry:',
   place: 'celeriac:place:',
   unstored: 'celeriac:unstored:',
+  sent: 'celeriac:sent:',
   received: 'celeriac:received:',
   reports: 'celeriac:reports:',
   replacement: 'celeriac:replacement:',

@@ -4,7 +4,7 @@ import { EventEmitter } from 'node:events';
 import { Readable, Stream } from 'node:stream';
 import pg from 'pg';
 import { restoreError, storeError } from '../../../../../../src/features/jobs/run/outcomes/stored-error.ts';
-import { defineResource, EncodeError, Retry } from '../../../../../../src/index.ts';
+import { EncodeError, Retry } from '../../../../../../src/index.ts';
 import { dumps, loads } from '../../../../../../src/protocol/serializers/json.ts';
 import type { TaskContext } from '../../../../../../src/tasks/context/context.ts';
 import { fail, newJob } from '../runs.ts';
@@ -218,28 +218,6 @@ describe('the collected result of an item', () => {
     const running = run((task) => task.processWithCheckpoints([1], () => new Set(), { collect: true }));
     await expect(running).rejects.toThrow(EncodeError);
     await expect(running).rejects.toThrow('the result of an item cannot be stored');
-  });
-});
-
-describe('work that finishes beside an open resource', () => {
-  const transaction = defineResource({ name: 'the transaction', open: () => 1, commit: () => undefined });
-
-  test.each<[string, (task: TaskContext) => Promise<unknown>]>([
-    ['step "a"', (task) => task.step('a', () => task.resource(transaction)).then(() => task.step('b', () => 1))],
-    ['an item', (task) => task.processWithCheckpoints([1, 2], () => task.resource(transaction))],
-  ])('causes one warning that names %s', async (what, handler) => {
-    const run = newJob();
-    await run(handler);
-    expect(run.warnings()).toEqual([expect.stringContaining(`${what} has finished while the transaction is not`)]);
-  });
-
-  test('causes none if the resource has no commit, or opens after the last step', async () => {
-    const run = newJob();
-    await run(async (task) => {
-      await task.step('a', () => task.resource({ open: () => 1, close: () => undefined }));
-      await task.resource(transaction);
-    });
-    expect(run.warnings()).toEqual([]);
   });
 });
 

@@ -231,6 +231,10 @@ describe('a job that processes items from a cursor', () => {
   test('checkpointed loops inside an item leave no stored data once they finish', async () => {
     const run = newJob();
     await run((task) => task.processWithCursor(upTo(20), () => task.processWithCheckpoints([1, 2], () => 0)));
-    expect(Object.keys(await run(stored))).toHaveLength(2);
+    expect(Object.keys(await run(stored)).sort()).toEqual([
+      'celeriac:format',
+      'celeriac:loop:/cursor0',
+      'celeriac:steps',
+    ]);
   });
 });

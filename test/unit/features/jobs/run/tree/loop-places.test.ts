@@ -1,0 +1,189 @@
+/** The block to which a step or loop belongs, also behind a queue that runs it in the async context of other code. */
+import { describe, expect, test } from '@jest/globals';
+import { AsyncResource } from 'node:async_hooks';
+import { setImmediate } from 'node:timers/promises';
+import { STANDARD_KEYS as keys } from '../../../../../../src/features/jobs/store/format/keys.ts';
+import { FORMAT_FIELD } from '../../../../../../src/features/jobs/store/format/journal-fields.ts';
+import { Progress } from '../../../../../../src/features/jobs/store/journal/call-progress.ts';
+import { Pause, type TaskContext } from '../../../../../../src/index.ts';
+import { deferred } from '../../../../../../src/util/async/deferred.ts';
+import { fail, newJob, upTo } from '../runs.ts';
+
+type Loop = (task: TaskContext, each: (n: number) => unknown) => Promise<unknown>;
+type Pool = <Result>(work: () => Promise<Result>) => Promise<Result>;
+
+/** Returns a function that calls back in the present context, as a connection does. */
+function openPool(): Pool {
+  const context = new AsyncResource('pool');
+  return (work) => setImmediate().then(() => context.runInAsyncScope(work));
+}
+
+/** Outlasts a block that returns in the next turn. */
+const failLater = () =>
+  setImmediate()
+    .then(() => setImmediate())
+    .then(fail);
+const pause = async (task: TaskContext) => (await task.values()).set(keys.pause('id'), '1', 60);
+const unpause = async (task: TaskContext) => (await task.values()).delete(keys.pause('id'));
+
+describe.each<[string, Loop]>([
+  ['list', (task, each) => task.processWithCheckpoints([1, 2], each)],
+  ['cursor', (task, each) => task.processWithCursor(upTo(2), each)],
+])('a %s', (kind, loop) => {
+  describe.each<[string, (task: TaskContext, work: () => Promise<unknown>) => Promise<unknown>]>([
+    ['the handler', (_task, work) => work()],
+    ['a step', (task, work) => task.step('both', work)],
+    ['an item', (task, work) => task.processWithCheckpoints([1], work)],
+  ])('in %s', (_block, around) => {
+    test('is refused if it is the second, in every run and whatever is caught', async () => {
+      const run = newJob();
+      const seen: number[] = [];
+      const handler = (task: TaskContext) =>
+        around(task, () => loop(task, (n) => seen.push(n)).then(() => Promise.allSettled([loop(task, fail)])));
+      await expect(run(handler)).rejects.toThrow(`a second ${kind} has started`);
+      await expect(run(handler)).rejects.toThrow(`a second ${kind} has started`);
+      expect(seen).toEqual([1, 2]);
+    });
+
+    test('may be the second in a job that 1.x has begun', async () => {
+      const run = newJob();
+      const seen: number[] = [];
+      await run(async (task) => {
+        await task.step('first', () => 1);
+        const progress = new Progress({ id: 'id', keys, values: () => task.values(), call: () => '' });
+        await progress.write('', { keepsCheckpoint: true, drop: [FORMAT_FIELD] });
+      });
+      const failingAt = (bad: number) => (task: TaskContext) =>
+        around(task, async () => {
+          for (const tens of [10, 20]) await loop(task, (n) => (tens + n === bad ? fail() : seen.push(tens + n)));
+        });
+      for (const bad of [12, 22]) await expect(run(failingAt(bad))).rejects.toThrow('refused');
+      await run(failingAt(0));
+      expect(seen).toEqual([11, 12, 21, 22]);
+    });
+
+    test.each([
+      ['still runs', failLater],
+      ['has failed', fail],
+    ])('that was never awaited and %s fails the job, and leaves its block unfinished', async (_state, each) => {
+      const run = newJob();
+      const forgetting = run((task) => around(task, () => (void loop(task, each), setImmediate())));
+      await expect(forgetting).rejects.toThrow('has returned without awaiting its list or cursor');
+      await expect(run((task) => around(task, () => loop(task, fail)))).rejects.toThrow('refused');
+    });
+
+    test('counts as awaited if it races a timer', async () => {
+      const race = (task: TaskContext) => Promise.race([loop(task, failLater), setImmediate()]);
+      expect(await newJob()((task) => around(task, () => race(task)).then(() => 'time is up'))).toBe('time is up');
+    });
+  });
+
+  /** Makes a run for each table, and returns the rows that were done. */
+  async function syncTables(poolOf: (task: TaskContext) => Promise<Pool>): Promise<string[]> {
+    const run = newJob();
+    const seen: string[] = [];
+    for (const tables of [['users'], ['users', 'orders']])
+      await run(async (task) => {
+        const pool = await poolOf(task);
+        for (const table of tables) await task.step(table, () => pool(() => loop(task, (n) => seen.push(table + n))));
+      });
+    return seen;
+  }
+  const outside = openPool();
+
+  test.each<[string, (task: TaskContext) => Promise<Pool>]>([
+    ['no run', async () => outside],
+    ['another run', () => poolFrom((open) => newJob()((other) => other.step('other', open)))],
+    ['a finished step', (task) => poolFrom((open) => task.step(`connect ${(opened += 1)}`, open))],
+  ])('in the context of %s finds its step', async (_name, poolOf) => {
+    expect(await syncTables(poolOf)).toEqual(['users1', 'users2', 'orders1', 'orders2']);
+  });
+
+  test("in the handler's context is refused before it takes the progress of another step", async () => {
+    await expect(syncTables(async () => openPool())).rejects.toThrow(`unknown to which step or item a ${kind} belongs`);
+  });
+
+  test('is refused if several steps could have started it, unless its callback is bound', async () => {
+    const run = newJob();
+    const seen: string[] = [];
+    const both = (bind: <Work extends () => unknown>(work: Work) => Work) => (task: TaskContext) =>
+      Promise.allSettled(
+        ['a', 'b'].map((name) => task.step(name, () => outside(bind(() => loop(task, (n) => seen.push(name + n)))))),
+      );
+    await expect(run(both((work) => work))).rejects.toThrow('AsyncResource.bind()');
+    await run(both((work) => AsyncResource.bind(work)));
+    expect(seen.toSorted()).toEqual(['a1', 'a2', 'b1', 'b2']);
+  });
+});
+
+let opened = 0;
+
+async function poolFrom(inside: (open: () => void) => Promise<unknown>): Promise<Pool> {
+  let pool: Pool = fail;
+  await inside(() => void (pool = openPool()));
+  return pool;
+}
+
+describe('a step in the context of other code', () => {
+  const outside = openPool();
+
+  test.each<[string, (task: TaskContext, work: () => Promise<unknown>) => Promise<unknown>]>([
+    ['step', (task, work) => task.step('outer', work)],
+    ['item', (task, work) => task.processWithCheckpoints([1], work)],
+  ])('leaves the %s unfinished that has caught its pause', async (_kind, around) => {
+    const run = newJob();
+    const seen: number[] = [];
+    const handler = (before: (task: TaskContext) => Promise<unknown>) => (task: TaskContext) =>
+      around(task, () =>
+        before(task).then(() => Promise.allSettled([outside(() => task.step('send', () => seen.push(1)))])),
+      );
+    await expect(run(handler(pause))).rejects.toBeInstanceOf(Pause);
+    await run(unpause);
+    await run(handler(unpause));
+    expect(seen).toEqual([1]);
+  });
+
+  test('does not make the steps beside it repeat when it pauses', async () => {
+    const run = newJob();
+    const paused = deferred<void>();
+    const first = run((task) =>
+      Promise.all([
+        outside(() => task.step('slow', () => paused.promise.then(() => setImmediate(1)))),
+        outside(() =>
+          setImmediate()
+            .then(() => pause(task))
+            .then(() => task.step('next', fail).finally(paused.resolve)),
+        ),
+      ]),
+    );
+    await expect(first).rejects.toBeInstanceOf(Pause);
+    expect(await run((task) => task.step('slow', fail))).toBe(1);
+  });
+
+  test('is replayed although an earlier run has stored it inside its item', async () => {
+    const run = newJob();
+    const first = run((task) => task.processWithCheckpoints([1], () => task.step('send', () => 7).then(fail)));
+    await expect(first).rejects.toThrow('refused');
+    const each = (task: TaskContext) => () => outside(() => task.step('send', fail));
+    expect(await run((task) => task.processWithCheckpoints([1], each(task), { collect: true }))).toMatchObject({
+      results: [7],
+    });
+  });
+
+  test('is not deleted with the item whose context it has', async () => {
+    const run = newJob();
+    const [pool, started] = [deferred<Pool>(), deferred<void>()];
+    const first = run((task) => {
+      const send = () => task.step('send', () => (started.resolve(), setImmediate(7)));
+      const each = (n: number) =>
+        n === 1 ? (pool.resolve(openPool()), started.promise) : pool.promise.then((queued) => queued(send)).then(fail);
+      return task.processWithCheckpoints([1, 2], each, { concurrency: 2 });
+    });
+    await expect(first).rejects.toThrow('refused');
+    const seen: unknown[] = [];
+    await run((task) =>
+      task.processWithCheckpoints([1, 2], async (n) => seen.push([n, await task.step('send', fail)])),
+    );
+    expect(seen).toEqual([[2, 7]]);
+  });
+});
