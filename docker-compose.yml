@@ -61,6 +61,9 @@ services:
       CELERY_APP: ${CELERIAC_MODULE:-examples/quickstart/tasks.mjs}
       CELERIAC_HEALTH_PORT: '8080'
       CELERIAC_METRICS_PORT: '8080'
+      # Stops the tasks that still run 55 seconds after TERM, so that jobs save and are requeued before the KILL.
+      REMAP_SIGTERM: SIGQUIT
+      CELERY_WORKER_SOFT_SHUTDOWN_TIMEOUT: '55'
     depends_on:
       redis:
         condition: service_healthy
@@ -76,7 +79,7 @@ services:
       start_period: 20s
       retries: 3
     init: true
-    # Time for running tasks to finish. Tasks that have not started are requeued immediately.
+    # Time from TERM to KILL. Keep it 5 seconds above the soft shutdown's timeout.
     stop_grace_period: 60s
     restart: unless-stopped
     logging: *logging

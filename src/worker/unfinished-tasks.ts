@@ -7,6 +7,9 @@ import type { Dispatcher } from './consumer/dispatcher.ts';
 import type { Gates } from './consumer/gates.ts';
 import type { Uses } from './gates/components.ts';
 
+/** How long the running steps and items of a task may take after a cold stop. */
+const WIND_DOWN_MS = 2000;
+
 type Shared = Uses<'state' | 'channel' | 'settlement' | 'features' | 'rateLimits' | 'pool' | 'taskEvents' | 'logger'>;
 
 export interface UnfinishedTasksOptions extends Shared {
@@ -16,6 +19,7 @@ export interface UnfinishedTasksOptions extends Shared {
 
 export class UnfinishedTasks {
   readonly #options: UnfinishedTasksOptions;
+  #aborted: readonly Request[] = [];
 
   constructor(options: UnfinishedTasksOptions) {
     this.#options = options;
@@ -39,20 +43,43 @@ export class UnfinishedTasks {
   }
 
   /**
-   * Aborts running tasks and ignores their outcomes. Requeues those that use late acknowledgement or have not started
-   * yet.
+   * Aborts running tasks and ignores their outcomes.
+   *
+   * A task with steps or items first gets time to finish the running ones, which its next run would repeat. If it ends in that
+   * time, its outcome counts: it may have cleared its checkpoint. The other tasks are aborted at once, but requeued with it,
+   * because one that ignores its signal works on until the pool stops.
+   *
+   * @param onAbort - called just before a request is aborted
+   * @returns undefined if all tasks were aborted at once
    */
-  async abortRunning(): Promise<void> {
+  abortRunning(onAbort: (request: Request) => void): Promise<unknown> | undefined {
     const { dispatcher, taskEvents, pool, state } = this.#options;
     dispatcher.abandon();
-    const active = [...state.active, ...state.starting];
-    // Send `task-cancelled` before the messages are requeued. Monitors show the state from the last event, so if it
-    // came after the events of the next worker that runs the task, they would show that run as cancelled.
-    for (const request of active) if (request.isRunning) taskEvents.cancelled(request);
-    for (const request of active) pool.abort(request, new WorkerShutdownError());
+    this.#aborted = [...state.active, ...state.starting];
+    const abort = (request: Request): void => {
+      onAbort(request);
+      // Send `task-cancelled` before the messages are requeued. Monitors show the state from the last event, so if it
+      // came after the events of the next worker that runs the task, they would show that run as cancelled.
+      if (request.isRunning) taskEvents.cancelled(request);
+      pool.abort(request, new WorkerShutdownError());
+    };
+    const windDown = async (request: Request): Promise<void> => {
+      await dispatcher.spare(request, pool.windDown(request), WIND_DOWN_MS);
+      if (state.active.has(request)) abort(request);
+    };
+    const windingDown: Promise<void>[] = [];
+    for (const request of this.#aborted) {
+      if (request.hasUsedFence && !request.isAcknowledged) windingDown.push(windDown(request));
+      else abort(request);
+    }
+    return windingDown.length === 0 ? undefined : Promise.all(windingDown);
+  }
+
+  /** Requeues the aborted tasks that use late acknowledgement or have not started yet. */
+  async requeueAborted(): Promise<void> {
     await Promise.all([
-      this.requeue(active.filter(({ isAcknowledged }) => !isAcknowledged)),
-      this.#undoEarlyAcks(active),
+      this.requeue(this.#aborted.filter(({ isAcknowledged }) => !isAcknowledged)),
+      this.#undoEarlyAcks(this.#aborted),
     ]);
   }
 

@@ -117,6 +117,12 @@ describe('docker-compose.yml and the Dockerfiles', () => {
     expect(queues).toEqual([['celery'], ['slow', 'reports']]);
   });
 
+  test("TERM becomes a cold stop, with time for a job's running items, before the KILL", () => {
+    expect(worker.environment?.['REMAP_SIGTERM']).toBe('SIGQUIT');
+    const seconds = resolveConfig({ env: worker.environment }).workerSoftShutdownTimeout;
+    expect(worker).toMatchObject({ stop_grace_period: `${seconds + 5}s` });
+  });
+
   test('the images do not run as root, and long-running services have health checks', () => {
     for (const file of ['Dockerfile', 'flower.Dockerfile']) {
       expect(read(file)).toMatch(/^USER [1-9]\d*:[1-9]\d*$/m);

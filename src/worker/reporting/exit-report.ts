@@ -30,8 +30,8 @@ export class ExitReport {
   }
 
   /** Logs each running task once. */
-  log(): void {
-    for (const request of this.#active) {
+  log(requests = this.#active): void {
+    for (const request of requests) {
       if (!request.isRunning || this.#logged.has(request)) continue;
       this.#logged.add(request);
       const fate = request.isAcknowledged ? 'it is not delivered again' : 'it is not acknowledged yet';

@@ -15,6 +15,7 @@ export function fakePool(given: Partial<Pool> = {}): Pool {
     finish: async () => null,
     release: () => undefined,
     abort: () => false,
+    windDown: async () => undefined,
     terminate: () => false,
     setTimeLimits: () => undefined,
     grow: () => concurrency,

@@ -55,6 +55,8 @@ export interface Pool {
    * this pool.
    */
   abort(request: Request, reason: Error): boolean;
+  /** Keeps a running task from starting steps and items. Resolves when none is running, but need not if the task ends first. */
+  windDown(request: Request): Promise<void>;
   /**
    * Forcibly stops a running task by sending `signal` to its process. Its outcome becomes `revoked` with the reason
    * `terminated`. Returns false if the task runs in the worker's own process, where only its AbortSignal can stop it.

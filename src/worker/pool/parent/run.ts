@@ -33,6 +33,7 @@ export interface Run {
   /** The outcome to report if the pool kills the child deliberately, for example on a timeout. */
   forcedOutcome: Outcome | undefined;
   finishing: Deferred<HookFailure | null> | undefined;
+  windingDown?: Deferred<void>;
 }
 
 export function newRun(request: Request, seq: number): Run {

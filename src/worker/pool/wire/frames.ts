@@ -11,7 +11,7 @@
 export const CHILD_OUTPUT_FD = 3;
 export const CHILD_INPUT_FD = 4;
 
-/** The frame kinds. Kinds 1 to 12 go from the pool to the child, and kinds from 16 go from the child to the pool. */
+/** The frame kinds. Kinds 1 to 13 go from the pool to the child, and kinds from 16 go from the child to the pool. */
 export const FRAME = {
   /** Initializes the child. Always the first frame. The body is a ChildInit. */
   init: 1,
@@ -43,6 +43,8 @@ export const FRAME = {
   stopping: 11,
   /** Notifies the child that a terminated run has used up its grace, and may send no more tasks. */
   refuseSends: 12,
+  /** Keeps the run `seq` from starting steps and items. The child replies with `woundDown` when none is running. */
+  windDown: 13,
 
   /** Reports that the child has started and can run tasks. The body lists the outcome signals that have receivers there. */
   ready: 16,
@@ -68,6 +70,8 @@ export const FRAME = {
   begun: 24,
   /** Reports that a thread is over its task's memory limit. The body is its size in MiB. */
   outOfMemory: 25,
+  /** Replies to `windDown`. */
+  woundDown: 26,
 } as const;
 
 export interface Frame {

@@ -14,6 +14,7 @@ import { ChildCalls } from '../waits/child-calls.ts';
 import type { OpenWaits } from '../waits/open-waits.ts';
 import { duplicateError, interrupting, rethrow } from './refusals.ts';
 import type { Forgets } from './run-ending.ts';
+import type { StartGate } from './start-gate.ts';
 import { StepAttempt, type AttemptParts } from './step-attempt.ts';
 import type { StepPlace } from './step-record.ts';
 
@@ -30,6 +31,7 @@ export interface StepStart extends StepPlace {
   readonly obstacle: () => unknown;
   /** Called if the step has no stored outcome, before its first attempt in this run. */
   readonly onAttempt: () => void;
+  readonly gate: StartGate;
 }
 
 export class StepRunner {
@@ -81,6 +83,8 @@ export class StepRunner {
       : start;
     for (;;) {
       if (work.kind === 'step' && work.retry !== undefined) await this.#awaitRetry(start);
+      const held = start.gate.pass(name, start.activity);
+      if (held !== undefined) await held;
       const result = await new StepAttempt(this.#parts, step).run();
       if (result !== undefined) return result;
     }

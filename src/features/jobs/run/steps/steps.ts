@@ -15,6 +15,7 @@ import { SentResults } from '../lists/sent-results.ts';
 import { OpenWaits } from '../waits/open-waits.ts';
 import { endingOf } from './run-ending.ts';
 import { duplicateError, endedError, interrupting, lostLoopError, rethrow, secondLoopError } from './refusals.ts';
+import { StartGate } from './start-gate.ts';
 import { StepRunner, type StepRunnerPorts } from './step-runner.ts';
 import type { Work } from './step-work.ts';
 import { beforeFinish, refuseStart } from './uncommitted.ts';
@@ -44,6 +45,7 @@ interface Start {
 }
 
 export class Steps {
+  readonly gate: StartGate;
   readonly #ports: StepPorts;
   readonly #root: Block;
   readonly #waits: OpenWaits;
@@ -65,6 +67,7 @@ export class Steps {
     const waits = (this.#waits = new OpenWaits({ task, idleMs: () => journal.idleMs, onCut, onLate }));
     this.#sent = new SentResults((tuple) => (task.app as CoreApp).canvas.results.read(tuple));
     this.#runner = new StepRunner(ports, waits, this.#sent);
+    this.gate = new StartGate(task, waits, ports.pausePoint);
     this.#root = new Block(
       {
         // Reading `task.signal` would count as the handler's use of it (../run-stop.ts).
@@ -150,11 +153,14 @@ export class Steps {
       isInHandler: parent === this.#root,
       isNested: parent.nearest('item') !== undefined,
       hasEnded: () => this.#hasEnded(parent),
+      shutdown: this.gate,
       activity,
       enter: (part, work) => parent.enter(part, work),
       drop: (paths) => journal.drop(paths),
       inItem: async (key, itemActivity, work) => {
         const item = parent.open('item', `${path}/${JSON.stringify(key)}`, itemActivity);
+        const held = this.gate.pass(item.path, itemActivity);
+        if (held !== undefined) await held;
         refuseStart(task, item);
         await item.run(work);
         const committing = beforeFinish(task, item);
@@ -185,6 +191,11 @@ export class Steps {
     // If nothing awaits the loop, its block reports the error.
     void Promise.prototype.then.call(loop, undefined, () => undefined);
     return loop;
+  }
+
+  /** Closes the gate, unless the run has no steps, lists or cursors to wait for. */
+  async windDown(): Promise<void> {
+    if (this.#isUsed) await this.gate.close();
   }
 
   /** Rejects if the handler has returned although its run is unfinished. */
@@ -248,7 +259,8 @@ export class Steps {
     try {
       const obstacle = (): unknown => (this.#hasEnded(parent) ? endedError(name) : this.#interruptionOf(parent));
       const onAttempt = (): void => void (start.isNew = true);
-      const result = await this.#runner.resultOf({ name, work, parent, activity, obstacle, onAttempt, isLost });
+      const { gate } = this;
+      const result = await this.#runner.resultOf({ name, work, parent, activity, obstacle, onAttempt, isLost, gate });
       this.#ports.onOutcome(name, start, result);
       return this.#runner.decode(name, result);
     } catch (error) {

@@ -149,6 +149,11 @@ export class Activity {
     await Promise.all(steps().map((step) => step.#abandon('returned')));
   }
 
+  /** Resolves once `isWaiting` is true, which may be never. */
+  untilWaiting(): Promise<void> {
+    return this.#until(() => this.isWaiting);
+  }
+
   /** Waits until the nodes below this one have ended or only wait, and abandons the latter. */
   async drain(reason: AbandonReason, { awaitsLoops }: { readonly awaitsLoops: boolean }): Promise<void> {
     await this.#until(() => !this.#hasWork(awaitsLoops));

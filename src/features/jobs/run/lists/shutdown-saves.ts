@@ -1,0 +1,50 @@
+/** Saves a list or cursor after each item while its worker stops. A deploy may kill that worker at any time. */
+import { endOfTurn } from '../../../../util/async/turns.ts';
+
+/** A loop of quick items that saved each one might not finish in the time that it has left. */
+const MAX_SHARE_OF_TIME = 0.1;
+
+/** The worker's shutdown, as the loops of one run see it. */
+export interface Shutdown {
+  readonly hasBegun: boolean;
+  /** True if no further item will start. */
+  readonly isCold: boolean;
+  /** The running loops. */
+  readonly loops: Set<ShutdownSaves>;
+}
+
+interface Loop {
+  readonly save: () => Promise<void>;
+  /** Resolves when the earlier saves have ended. */
+  readonly saved: () => Promise<void>;
+}
+
+export class ShutdownSaves {
+  hasUnsavedItems = false;
+  readonly #shutdown: Shutdown;
+  readonly #loop: Loop;
+  #firstSaveAt: number | undefined;
+  #spentMs = 0;
+
+  constructor(shutdown: Shutdown, loop: Loop) {
+    this.#shutdown = shutdown;
+    this.#loop = loop;
+  }
+
+  /**
+   * Never rejects. After a failure, the loop's own next save fails too.
+   * @param isAfterItem - false if the loop goes on meanwhile
+   */
+  async saveIfDue(isAfterItem: boolean): Promise<void> {
+    // The items that finish during one save share the next.
+    await this.#loop.saved().catch(() => undefined);
+    // An item that is just ending is in the state already, but not yet among the finished ones. It would be counted twice.
+    if (!isAfterItem) await endOfTurn();
+    if (!this.hasUnsavedItems) return;
+    const startedAt = performance.now();
+    const allowedMs = (startedAt - (this.#firstSaveAt ??= startedAt)) * MAX_SHARE_OF_TIME;
+    if (this.#spentMs > allowedMs && !this.#shutdown.isCold) return;
+    await this.#loop.save().catch(() => undefined);
+    this.#spentMs += performance.now() - startedAt;
+  }
+}

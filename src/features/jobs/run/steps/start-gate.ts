@@ -1,0 +1,63 @@
+/** Each step and item passes this gate before its work begins. A cold shutdown closes it, and a test can pause the job there. */
+import { once } from 'node:events';
+import { partsOf, type TaskContext, type TaskRuntime } from '../../../../tasks/context/context.ts';
+import { isInHook } from '../../../../tasks/context/write-guard.ts';
+import type { Shutdown, ShutdownSaves } from '../lists/shutdown-saves.ts';
+import type { Activity } from '../tree/activity.ts';
+import type { OpenWaits } from '../waits/open-waits.ts';
+
+export class StartGate implements Shutdown {
+  readonly loops = new Set<ShutdownSaves>();
+  readonly #task: TaskContext;
+  readonly #runtime: TaskRuntime;
+  readonly #waits: OpenWaits;
+  readonly #pausePoint: () => Promise<void>;
+  /** Set once the gate is closed. It resolves when the run is aborted. */
+  #aborted: Promise<unknown> | undefined;
+
+  constructor(task: TaskContext, waits: OpenWaits, pausePoint: () => Promise<void>) {
+    this.#task = task;
+    this.#runtime = partsOf(task).runtime;
+    this.#waits = waits;
+    this.#pausePoint = pausePoint;
+  }
+
+  get hasBegun(): boolean {
+    return this.#runtime.stopping?.aborted === true;
+  }
+
+  get isCold(): boolean {
+    return this.#aborted !== undefined;
+  }
+
+  /** Returns undefined if the work may begin at once. @param place - the name of a step, or the path of an item */
+  pass(place: string, activity: Activity): Promise<void> | undefined {
+    if (this.isCold && !isInHook(this.#task)) return this.#hold(activity);
+    return this.#runtime.pausesAt?.(place) === true ? this.#pausePoint() : undefined;
+  }
+
+  /** Saves the finished items of the running loops. Never rejects. */
+  async saveLoops(): Promise<void> {
+    await Promise.all(Array.from(this.loops, (loop) => loop.saveIfDue(false)));
+  }
+
+  /** Resolves when the finished work is saved, and the run only waits, as at this gate. */
+  async close(): Promise<void> {
+    const { signal } = partsOf(this.#task).controller;
+    // An abort has already made the running steps and items unfinished.
+    if (signal.aborted) return;
+    this.#aborted = once(signal, 'abort');
+    // A suspension would park the held steps until some other wait has ended.
+    this.#waits.stopSuspending();
+    await this.saveLoops();
+    await this.#waits.root.untilWaiting();
+  }
+
+  /** Throws only after the abort. Until then, a `catch` that tests `task.signal` would take the shutdown for a bad row. */
+  async #hold(activity: Activity): Promise<void> {
+    activity.isBlocked = true;
+    await this.#aborted;
+    activity.isBlocked = false;
+    this.#task.throwIfAborted();
+  }
+}
