@@ -1,5 +1,5 @@
 /**
- * Runs a task once without Redis. Like a worker, it binds and validates the arguments, calls the hooks, and commits or
+ * Runs a task without Redis. Like a worker, it binds and validates the arguments, calls the hooks, and commits or
  * rolls back resources. Everything that would leave the process is recorded instead.
  */
 import { randomUUID } from 'node:crypto';
@@ -33,6 +33,7 @@ import { VersionedProgress } from '../features/jobs/run/journal/versioned-progre
 import { count, describe } from '../tasks/options/row.ts';
 import { withDefaults } from '../tasks/arguments/defaults.ts';
 import { withInputAsKeywords } from '../tasks/arguments/input-keywords.ts';
+import { Interruptions } from './interruptions.ts';
 import { receivedArguments } from './received-arguments.ts';
 import { asWritten } from './record-calls.ts';
 
@@ -54,6 +55,12 @@ export interface RunTaskOptions<Args extends readonly unknown[] = readonly unkno
   readonly steps?: Readonly<Record<string, unknown>>;
   /** What `task.startVersion()` returns, as if the job had started before a deploy. @defaultValue the task's `version` */
   readonly startVersion?: number;
+  /**
+   * Pauses the job before every step and item, and at its own pause points, and resumes it until it ends. Check its output
+   * afterwards: work that was not durable when its step or item returned is missing. The record then covers all runs.
+   * @defaultValue false
+   */
+  readonly interrupt?: boolean;
   /** Controls `task.signal`. Abort it with an error to test how the task handles being stopped. */
   readonly controller?: AbortController;
   /** The serializer that must be able to encode the task's result. @defaultValue json */
@@ -107,10 +114,12 @@ export interface TaskRun<Result = unknown> {
   readonly checkpoint: unknown;
   /** The results of the finished steps, by name. Pass them to another `runTask` to test a resume. */
   readonly steps: Readonly<Record<string, unknown>>;
+  /** How often the option `interrupt` has paused the job. */
+  readonly interruptions: number;
 }
 
 /**
- * Runs a task once without Redis and returns a record of the run. A task failure does not reject the promise.
+ * Runs a task without Redis and returns a record of the run. A task failure does not reject the promise.
  * The arguments pass the task's serializer, except for functions, objects with methods and instances of your own classes.
  * The app logs a warning for those, and for arguments that could not be sent.
  * @example
@@ -133,34 +142,45 @@ export async function runTask<Args extends readonly unknown[], Result>(
   warnOfUnknown(app, options);
   const recorded = new Recording(app, options.serializer ?? 'json');
   const { request: fields = {}, controller } = options;
-  const { args, kwargs } = argumentsOf(task, withInputAsKeywords(definition, options));
-  const id = fields.id ?? randomUUID();
+  const call = withInputAsKeywords(definition, options);
   const headers = withPassedHeaders(app.config, fields.headers ?? {});
-  const request = createRequest({
-    hostname: 'celery@test',
-    ...fields,
-    headers,
-    id,
-    task: definition.name,
-    args,
-    kwargs,
-  });
-  const context = new TaskContext(definition, request, recorded.runtime, controller);
   const { startVersion = definition.options.version } = options;
   if (startVersion !== undefined && !count.fits(startVersion))
     throw new TypeError(`runTask: startVersion must be ${count.expected}, not ${describe(startVersion)}`);
-  const values = (): MemoryKeyValue => recorded.values;
-  const progress = new VersionedProgress({ id, keys: STANDARD_KEYS, values, call: () => ANY_CALL }, startVersion);
-  const checkpoint = new Checkpoint(id, definition.name, values, { progress });
-  if (options.checkpoint !== undefined) await checkpoint.save(options.checkpoint);
-  const journal = new Journal({ taskName: definition.name, progress, guard: (write) => write() });
-  if (options.startVersion !== undefined) await journal.create();
-  for (const [name, value] of Object.entries(options.steps ?? {})) await supplyStep(journal, context, name, value);
-  const outcome = storableOrFailed(await run(definition, context, args, kwargs), context);
+  const interruptions = new Interruptions(recorded.values);
+  const runtime: TaskRuntime = {
+    ...recorded.runtime,
+    ...(options.interrupt === true && { pausesAt: (place) => interruptions.pausesAt(place) }),
+  };
+  let request = createRequest({
+    hostname: 'celery@test',
+    ...fields,
+    headers,
+    id: fields.id ?? randomUUID(),
+    task: definition.name,
+    ...argumentsOf(task, call, (message) => app.logger.warn(message)),
+  });
+  let context = new TaskContext(definition, { ...request }, runtime, controller);
+  const given = progressOf(context, recorded.values, startVersion);
+  if (options.checkpoint !== undefined) await given.checkpoint.save(options.checkpoint);
+  if (options.startVersion !== undefined) await given.journal.create();
+  for (const [name, value] of Object.entries(options.steps ?? {}))
+    await supplyStep(given.journal, context, name, value);
+  const runOnce = (): Promise<RunOutcome> =>
+    interruptions.during(request.id, () => run(definition, context, request.args, request.kwargs));
+  let outcome = await runOnce();
+  while (outcome.kind === 'paused' && interruptions.isRequested) {
+    // The arguments are decoded anew, because the handler may have changed them.
+    request = await interruptions.resume(definition, { ...request, ...argumentsOf(task, call, () => undefined) });
+    context = new TaskContext(definition, { ...request }, runtime, controller);
+    outcome = await runOnce();
+  }
+  outcome = storableOrFailed(outcome, context);
   const error = outcome.kind === 'success' ? undefined : lastThrown(context);
   const ending = endingOf(outcome);
   const hookFailure = ending === null ? null : await runEndHooks(definition, context, ending, false);
   if (hookFailure !== null) await runEndHooks(definition, context, { kind: 'hook-failure' });
+  const { checkpoint, journal } = progressOf(context, recorded.values, startVersion);
   await journal.load();
   return {
     outcome,
@@ -174,7 +194,20 @@ export async function runTask<Args extends readonly unknown[], Result>(
     logs: recorded.logs,
     checkpoint: await checkpoint.load(),
     steps: Object.fromEntries(Array.from(journal.results, ([name, text]) => [name, decodeResult(text)])),
+    interruptions: interruptions.count,
   };
+}
+
+/** Opens the stored checkpoint and steps of a run from outside it. */
+function progressOf(
+  { name, request: { id } }: TaskContext,
+  store: MemoryKeyValue,
+  version: number | undefined,
+): { readonly checkpoint: Checkpoint; readonly journal: Journal } {
+  const values = (): MemoryKeyValue => store;
+  const progress = new VersionedProgress({ id, keys: STANDARD_KEYS, values, call: () => ANY_CALL }, version);
+  const journal = new Journal({ taskName: name, progress, guard: (write) => write() });
+  return { checkpoint: new Checkpoint(id, name, values, { progress }), journal };
 }
 
 /** Stores the outcomes of a step as an earlier run would have. Which kind of step has the name is not known yet. */
@@ -201,7 +234,17 @@ async function supplyStep(journal: Journal, task: TaskContext, name: string, giv
   if (results.length > 0) await journal.saveStep(step, encodeResult(name, results[0]));
 }
 
-const OPTIONS = ['args', 'kwargs', 'request', 'checkpoint', 'steps', 'startVersion', 'controller', 'serializer'];
+const OPTIONS = [
+  'args',
+  'kwargs',
+  'request',
+  'checkpoint',
+  'steps',
+  'startVersion',
+  'interrupt',
+  'controller',
+  'serializer',
+];
 
 /** Does not throw, because a test may pass a row of its table, with the expected result, as the options. */
 function warnOfUnknown({ logger }: CoreApp, options: RunTaskOptions): void {
@@ -215,6 +258,7 @@ function warnOfUnknown({ logger }: CoreApp, options: RunTaskOptions): void {
 function argumentsOf(
   task: Pick<Task, 'app' | 'definition'>,
   { args = [], kwargs = {} }: RunTaskOptions,
+  warn: (message: string) => void,
 ): Pick<TaskRequest, 'args' | 'kwargs'> {
   const { definition } = task;
   const app = task.app as CoreApp;
@@ -225,7 +269,7 @@ function argumentsOf(
     const sent = withDefaults({ args, kwargs }, definition.parameters);
     const { doubles, ...received } = refuseEmptied(() => receivedArguments(sent.args, sent.kwargs, format));
     if (doubles.length > 0)
-      app.logger.warn(
+      warn(
         `runTask passes ${doubles.join(', ')} to ${definition.name} without serializing. A worker receives only data, without functions or classes.`,
       );
     return received;
@@ -233,7 +277,7 @@ function argumentsOf(
     if (!(error instanceof EncodeError)) throw error;
     // Such a test can be right: a worker calls an errback directly, with an Error.
     const reason = error.message.replace('value[0]', 'args').replace('value[1]', 'kwargs');
-    app.logger.warn(`runTask passes arguments to ${definition.name} that delay() would refuse: ${reason}`);
+    warn(`runTask passes arguments to ${definition.name} that delay() would refuse: ${reason}`);
     return { args, kwargs };
   }
 }

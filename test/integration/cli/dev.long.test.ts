@@ -113,7 +113,7 @@ test.each([
     write(`${name}/mails.test.${end}`, failing);
   }
   await expect(promisify(execFile)('npm', ['test'], { cwd: folder, env })).rejects.toMatchObject({
-    stdout: expect.stringMatching(/pass 2\n.* fail 1\n/u),
+    stdout: expect.stringMatching(/pass 3\n.* fail 1\n/u),
   });
 });
 

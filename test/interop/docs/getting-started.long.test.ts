@@ -132,7 +132,7 @@ test(
         else answers.set(line, await shell(cwd, line));
       }
     }
-    expect(answers.get('npm test')).toMatch(/pass 2/);
+    expect(answers.get('npm test')).toMatch(/pass 3/);
     expect(answers.get('npx tsx caller.ts')).toBe('4');
     expect(answers.get('venv/bin/python caller.py')).toBe('4');
     expect(answers.get("npx celeriac call tasks.add -a '[2, 2]' --wait")).toBe('4');
