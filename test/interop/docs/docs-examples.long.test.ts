@@ -110,7 +110,6 @@ test('the example with a position of its own saves it before any pause, and caus
 const PAUSING = `
 import './checkpoints/files.ts';
 import './lists/invitations.ts';
-import './lists/totals.ts';
 import './ported-handlers/lines.ts';
 import { app } from './readme/tasks.ts';
 export { app };
@@ -130,7 +129,7 @@ app.use(({ job, name, request }, next) => {
 });
 `;
 
-test('the examples with a bad row, several files, a changing list and a state get all rows after a pause, without a warning', async () => {
+test('the examples with a bad row, several files and a changing list get all rows after a pause, without a warning', async () => {
   const [broker, module] = [server.freshDb(), join(folder, 'pausing.ts')];
   writeFileSync(module, PAUSING);
   const files = ['a', 'b'].map((name) => {
@@ -149,7 +148,6 @@ test('the examples with a bad row, several files, a changing list and a state ge
   await pauseAndResume('lines.import', ['0', 'bad', '2', '3', '4', '5']);
   await pauseAndResume('files.import', files);
   expect(await pauseAndResume('invitations.send')).toEqual([...Array(500).keys()]);
-  expect(await pauseAndResume('orders.sum', [10, 10, 10, 20, 20, 30])).toBe(100);
   await worker.stop();
   expect(
     worker

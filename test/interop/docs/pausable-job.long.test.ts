@@ -1,13 +1,15 @@
-/** Follows docs/start/pausable-job.md with its own files and commands, real Python and a real Flower. */
+/** Follows docs/start/pausable-job.md with its own files and commands, and a real Python, Flower and PostgreSQL. */
 import { expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { parseEnv, promisify } from 'node:util';
+import pg from 'pg';
 import { Celeriac } from '../../../src/index.ts';
-import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
 import { findPython, launch, startWorker as startNodeWorker, type RunningWorker } from '../../support/processes.ts';
 import { freePort } from '../../support/redis.ts';
+import { keptLog, script } from '../../support/scripts.ts';
 import { until } from '../../support/until.ts';
 import { usageWarnings } from '../../support/usage-warnings.ts';
 
@@ -25,7 +27,7 @@ function newProject(): string {
   mkdirSync(join(modules, '.bin'), { recursive: true });
   symlinkSync(root, join(modules, 'celeriac'), 'dir');
   symlinkSync(join(root, 'dist', 'cli', 'main.js'), join(modules, '.bin', 'celeriac'));
-  for (const name of ['tsx', 'typescript', '@types'])
+  for (const name of ['tsx', 'typescript', 'postgres', '@types'])
     symlinkSync(join(root, 'node_modules', name), join(modules, name));
   writeFileSync(join(project, 'package.json'), '{}');
   return project;
@@ -47,11 +49,22 @@ function environment(): NodeJS.ProcessEnv {
 
 test('a job that is moved as the page says pauses and resumes from Python, and ends under both ids in Flower', async () => {
   const [broker, backend, project, port] = [server.freshDb(), server.freshDb(), newProject(), await freePort()];
-  const [shop = '', adopt = '', handler = '', servers = '', demo = '', variables = ''] = blocks.map((code) =>
-    code.replaceAll(/redis:\/\/\w+:6379\/(\d)/gu, (_url, database) => (database === '0' ? broker : backend)),
+  const [shop = '', adopt = '', handler = '', ownTest = '', servers = '', demo = '', variables = ''] = blocks.map(
+    (code) => code.replaceAll(/redis:\/\/\w+:6379\/(\d)/gu, (_url, database) => (database === '0' ? broker : backend)),
   );
   const [workerLine = '', flowerLine = ''] = servers.split('\n');
   const app = autoClose(new Celeriac('observer', { brokerUrl: broker, resultBackend: backend }));
+
+  const { startDatabase } = await script('bootstrap/databases');
+  const url = await autoClose(await startDatabase('postgresql', { port: await freePort(), log: keptLog() })).create(
+    'shop',
+  );
+  const { hostname: PGHOST, port: PGPORT, username: PGUSER, password } = new URL(url);
+  const login = { PGHOST, PGPORT, PGUSER, PGPASSWORD: decodeURIComponent(password), PGDATABASE: 'shop' };
+  const db = new pg.Client(url);
+  await db.connect();
+  onCleanup(() => db.end());
+  await db.query(`CREATE TABLE ${/the table `(.+?)`/u.exec(page)?.[1]}`);
 
   const fileOf = (code: string): string => join(project, /^(?:#|\/\/) (\S+)/u.exec(code)?.[1] ?? '');
   const shell = (lines: string): Promise<unknown> =>
@@ -61,7 +74,7 @@ test('a job that is moved as the page says pauses and resumes from Python, and e
       await launch('bash', [...BASH, `cd "$0"; exec ${line}`, project], { ...environment(), ...env }, ready, 'pipe'),
     );
   const startWorker = async (env: NodeJS.ProcessEnv): Promise<RunningWorker> => {
-    const worker = await start(workerLine, env, / ready\./u);
+    const worker = await start(workerLine, { ...login, ...env }, / ready\./u);
     // Flower would do this within 5 seconds.
     await until('task events are on', async () =>
       JSON.stringify(await app.control.enableEvents({ reply: true, limit: 1 })).includes('already enabled'),
@@ -78,12 +91,15 @@ test('a job that is moved as the page says pauses and resumes from Python, and e
   await start(flowerLine, flowerEnv, null);
   await shell(adopt);
   expect(existsSync(fileOf(handler))).toBe(true);
-  writeFileSync(fileOf(handler), handler);
+  for (const code of [handler, ownTest]) writeFileSync(fileOf(code), code);
   const [first] = await Promise.all([startWorker({}), shell('node node_modules/typescript/bin/tsc')]);
   const knowsWorker = async (): Promise<boolean> => Object.keys(await askFlower('workers?status=1')).length > 0;
   await until('Flower knows the worker', () => knowsWorker().catch(() => false), 120_000);
 
+  // The import waits for this row, and so cannot end before its pause.
+  await db.query("BEGIN; INSERT INTO products VALUES ('A5000', 0)");
   const manager = await start('python demo.py', {}, /Press Enter/u);
+  await db.query('ROLLBACK');
   await until('Flower shows the job', async () => (await rowsOfFlower())[0]?.state === 'STARTED');
   const id = (await rowsOfFlower())[0]?.uuid ?? '';
   await until('the job is paused', async () => (await app.asyncResult(id).state()) === 'PAUSED');
@@ -105,36 +121,46 @@ test('a job that is moved as the page says pauses and resumes from Python, and e
 
   expect(await second.stop()).toBe(0);
   const log = first.output() + second.output();
-  expect(log.match(/(?<=imported row )\d+/gu)?.map(Number)).toEqual([...Array(50).keys()]);
+  // A batch that ran twice would have updated its rows, which sets their `xmax`.
+  const { rows } = await db.query<{ price: number }>("SELECT price FROM products WHERE xmax = '0' ORDER BY price");
+  expect(rows.map(({ price }) => price)).toEqual([...Array(10_000).keys()]);
   expect(usageWarnings(log)).toEqual([]);
 }, 300_000);
 
 /** Every seventh row is bad, and row 10 lasts until the file `go` exists or the run is aborted. */
-const CARELESS_ROW = `async (row) => {
-  try {
-    if (row % 7 === 0) throw new TypeError('bad row');
-    if (row === 10) fs.writeFileSync(inProject('held'), '');
-    while (row === 10 && !fs.existsSync(inProject('go'))) await setTimeout(10, null, { signal: task.signal });
-    $1
-    fs.appendFileSync(inProject('rows'), row + ' ');
-  } catch {}
-}),`;
+const CARELESS_JOB = `
+import * as fs from 'node:fs';
+import { setTimeout } from 'node:timers/promises';
+import { app } from '../tasks.js';
+
+const inProject = (name: string) => new URL('../' + name, import.meta.url);
+
+app.task('shop.import_rows', { bind: true, job: true }, async (task, total: number) => {
+  await task.step('import', () =>
+    task.processWithCheckpoints([...Array(total).keys()], async (row) => {
+      try {
+        if (row % 7 === 0) throw new TypeError('bad row');
+        if (row === 10) fs.writeFileSync(inProject('held'), '');
+        while (row === 10 && !fs.existsSync(inProject('go'))) await setTimeout(10, null, { signal: task.signal });
+        await setTimeout(100, null, { signal: task.signal });
+        fs.appendFileSync(inProject('rows'), row + ' ');
+      } catch {}
+    }),
+  );
+  return total;
+});`;
 
 test.each(['a pause', 'the soft limit', 'SIGQUIT', 'SIGKILL'] as const)(
-  "the page's loop, with a bare catch around each row, loses no row to %s",
+  "under the page's manager, a list with a bare catch around each row loses no row to %s",
   async (stop) => {
     const [broker, project] = [server.freshDb(), newProject()];
-    const [shop = '', , handler = ''] = blocks;
-    const careless = handler.replace(/async \(row\) => \{\n([^]*?)\n {4}\}\),/u, CARELESS_ROW);
-    expect(careless).not.toBe(handler);
+    const [shop = ''] = blocks;
     const files = {
       'package.json': '{ "type": "module" }',
       'shop.py': shop.replaceAll(/redis:\/\/localhost:6379\/\d/gu, broker),
       'tasks.ts': `import { Celeriac } from 'celeriac';
         export const app = new Celeriac('shop', { brokerUrl: '${broker}', resultBackend: '${broker}' });`,
-      'moved/import-rows.ts': `import * as fs from 'node:fs';
-        const inProject = (name: string) => new URL('../' + name, import.meta.url);
-        ${careless}`,
+      'moved/import-rows.ts': CARELESS_JOB,
     };
     mkdirSync(join(project, 'moved'));
     for (const [name, text] of Object.entries(files)) writeFileSync(join(project, name), text);
