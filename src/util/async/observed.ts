@@ -28,6 +28,7 @@ export function orRejection<Result>(work: () => Promise<Result>): Promise<Result
   try {
     return work();
   } catch (error) {
+    // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- what `work` has thrown
     return Promise.reject(error);
   }
 }
