@@ -2,7 +2,8 @@
  * Maps task names to definitions. It uses a Map so that `__proto__` is a valid name. Counterpart:
  * celery/app/registry.py.
  */
-import { NotRegisteredError } from '../errors.ts';
+import { isDeepStrictEqual } from 'node:util';
+import { ConfigError, NotRegisteredError } from '../errors.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { optionTable, type OptionTable } from './options/table.ts';
 import { type TaskDefinition } from './task.ts';
@@ -12,30 +13,46 @@ export class TaskRegistry implements Iterable<TaskDefinition> {
   /** The options that the app's tasks accept. */
   readonly optionTable: OptionTable;
   readonly #definitions = new Map<string, TaskDefinition>();
+  /** The names that were given to different tasks before a worker started. */
+  readonly #duplicates = new Set<string>();
   readonly #onReplaced: (taskName: string) => void;
+  #isServed = false;
 
-  /**
-   * @param onReplaced - called when an existing name is registered with a different handler. Not called for built-in
-   * tasks, which an app replaces on purpose.
-   */
+  /** @param onReplaced - called when a task is replaced after a worker has started with it. */
   constructor(onReplaced: (taskName: string) => void = () => undefined, table = optionTable()) {
     this.optionTable = table;
     this.#onReplaced = onReplaced;
   }
 
   /**
-   * Registers a task, replacing any earlier one with the same name. Differs from Celery, which keeps the task that it
-   * creates first. Among lazily created tasks, that depends on the iteration order of a set.
+   * Registers a task, replacing any earlier one with the same name, because a hot reload defines each task again.
+   * Differs from Celery, which keeps the task that it creates first.
    */
   register(definition: TaskDefinition): void {
-    const before = this.#definitions.get(definition.name);
-    this.#definitions.set(definition.name, definition);
-    if (before !== undefined && before.handler !== definition.handler && !isBuiltinTask(definition.name))
-      this.#onReplaced(definition.name);
+    const { name } = definition;
+    const before = this.#definitions.get(name);
+    this.#definitions.set(name, definition);
+    // An app replaces a built-in task on purpose.
+    if (before === undefined || isBuiltinTask(name) || isSameTask(before, definition)) return;
+    if (this.#isServed) this.#onReplaced(name);
+    else this.#duplicates.add(name);
   }
 
   unregister(name: string): boolean {
+    this.#duplicates.delete(name);
     return this.#definitions.delete(name);
+  }
+
+  /**
+   * Returns the tasks for a worker that starts. Later definitions count as hot reloads, which may start the next worker.
+   * @throws ConfigError if a name is used twice, because the calls of one task would run the other's handler.
+   */
+  serve(): TaskDefinition[] {
+    const [duplicate] = this.#duplicates;
+    if (duplicate !== undefined)
+      throw new ConfigError(`task "${duplicate}" is defined twice. Rename one of the two, or load its file only once`);
+    this.#isServed = true;
+    return [...this];
   }
 
   has(name: string): boolean {
@@ -84,4 +101,8 @@ export class TaskRegistry implements Iterable<TaskDefinition> {
     }
     return [...similar];
   }
+}
+
+function isSameTask(a: TaskDefinition, b: TaskDefinition): boolean {
+  return a.handler === b.handler && a.instance === b.instance && isDeepStrictEqual(a.options, b.options);
 }

@@ -71,8 +71,8 @@ async function heldPermit(app: CoreApp, id: string, parent: KeyedCall, child: Ke
 function limitsOf({ config }: CoreApp, call: KeyedCall): { limitKey: string; keepsOrder: boolean }[] {
   const queue = call.queue();
   const rules = rulesOf(call.definition, queue, readQueueLimits(config.celeriacQueueLimits).get(queue));
-  return rules.flatMap(({ name, read, keepsOrder }) => {
-    const key = read === null ? null : read(call.args, call.kwargs, call.headers);
-    return key === null || typeof key === 'string' ? { limitKey: limitKeyOf(name, key), keepsOrder } : [];
+  return rules.flatMap((rule) => {
+    const limitKey = limitKeyOf(rule, rule.read?.(call.args, call.kwargs, call.headers));
+    return limitKey === null ? [] : { limitKey, keepsOrder: rule.keepsOrder };
   });
 }

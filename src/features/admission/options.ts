@@ -1,5 +1,6 @@
 /** The task options of admission. Their public types are in src/tasks/options. */
 import { ConfigError } from '../../errors.ts';
+import { hasKeyNames } from '../../tasks/arguments/argument-key.ts';
 import type { PythonLock, UniqueOptions } from '../../tasks/options/feature-types.ts';
 import { flag, listOf, text, type OptionRows, type Validator } from '../../tasks/options/row.ts';
 import { nearestOption } from '../../util/values/nearest.ts';
@@ -25,6 +26,7 @@ export const ADMISSION_OPTIONS: OptionRows = {
     fits: isObjectNotArray,
     skipsBuiltins: true,
     by: ({ unique }) => unique?.by,
+    needsBy: true,
     check: (where, { unique = {}, ignoreResult }) => checkUnique(`${where}: unique`, unique, ignoreResult === true),
   },
   pythonLock: {
@@ -71,7 +73,7 @@ function checkUnique(where: string, unique: UniqueOptions, ignoresResult: boolea
     if (value !== undefined && !(choices as readonly unknown[]).includes(value))
       fail(`.${option} must be ${choices.map((choice) => `'${choice}'`).join(' or ')}`);
   }
-  if (onBadKey !== undefined && by === undefined) fail('.onBadKey has no effect without "by"');
+  if (onBadKey !== undefined && !hasKeyNames(by)) fail('.onBadKey has no effect without "by"');
   if (onDuplicate === 'join' && ignoresResult)
     fail(".onDuplicate 'join' needs the other task's result, so it cannot be combined with ignoreResult");
 }

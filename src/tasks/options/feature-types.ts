@@ -37,8 +37,8 @@ export interface LimitOptions {
    */
   readonly keepOrder?: boolean;
   /**
-   * What to do if the `by` argument is missing or cannot be used as a key: run the task without the limit, or fail it.
-   * @defaultValue 'run'
+   * What to do if a value of `by` is null or missing: run the task without the limit, or fail it.
+   * @defaultValue such calls share a key
    */
   readonly onBadKey?: 'run' | 'fail';
 }
@@ -50,7 +50,7 @@ export interface UniqueOptions {
   /**
    * The argument whose value is the key: a name, a position, a path such as `order.customer_id`, a header such as
    * `header:tenant`, or a list of them. Calls that differ in `celeriac_scope_headers` never share a key.
-   * @defaultValue one key for all calls
+   * A task with parameters needs it. `[]` gives all calls one key.
    */
   readonly by?: KeyNames;
   /**
@@ -65,8 +65,8 @@ export interface UniqueOptions {
    */
   readonly onDuplicate?: OnDuplicate;
   /**
-   * What to do if the `by` argument is missing or cannot be used as a key: run the task anyway, or fail
-   * it. @defaultValue 'run'
+   * What to do if a value of `by` is null or missing: run the task without a key, or fail it.
+   * @defaultValue 'run'
    */
   readonly onBadKey?: 'run' | 'fail';
 }

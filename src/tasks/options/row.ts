@@ -36,6 +36,8 @@ export interface OptionRow<Value = unknown> extends Validator {
   readonly check?: (where: string, options: TaskOptions) => void;
   /** Returns the option's `by`, which must name arguments of the task. */
   readonly by?: (options: TaskOptions) => KeyNames | undefined;
+  /** A task with parameters must give `by`, because one key for all calls would drop calls that differ. */
+  readonly needsBy?: true;
 }
 
 export type OptionRows = { readonly [Name in keyof TaskOptions]?: OptionRow<TaskOptions[Name]> };

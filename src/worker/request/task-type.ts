@@ -3,6 +3,7 @@
  * attributes in celery/worker/strategy.py default, 5.6.3.
  */
 import type { StoreOptions } from '../../backend/backend.ts';
+import { needsCleanup } from '../../backend/choice.ts';
 import { assertResultSerializer } from '../../backend/meta-codec.ts';
 import type { Config } from '../../config/config.ts';
 import { ConfigError } from '../../errors.ts';
@@ -11,6 +12,7 @@ import { isBuiltinTask } from '../../protocol/builtin-tasks.ts';
 import { acceptSet, contentTypeOf, isAccepted } from '../../protocol/serializers/serializers.ts';
 import { annotated, misspelledAnnotations } from '../../tasks/annotations.ts';
 import { withSettings } from '../../tasks/context/with-settings.ts';
+import { checkClassFields } from '../../tasks/options/class-fields.ts';
 import { parseMemory } from '../../tasks/options/resource-limits.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import type { TaskRegistry } from '../../tasks/registry.ts';
@@ -59,7 +61,7 @@ export function compileTaskTypes(
   config: Config,
   logger: Logger,
 ): ReadonlyMap<string, TaskType> {
-  const types = new Map(Array.from(registry, (each) => [each.name, compileTaskType(each, config)]));
+  const types = new Map(registry.serve().map((each) => [each.name, compileTaskType(each, config)]));
   for (const { name, nearest } of misspelledAnnotations(config.taskAnnotations, [...types.keys()]))
     logger.warn(`task_annotations names "${name}", which is not a task of this worker. Did you mean "${nearest}"?`);
   hintAtUnusedBackoff(types, logger);
@@ -78,9 +80,10 @@ function hintAtUnusedBackoff(types: ReadonlyMap<string, TaskType>, logger: Logge
   );
 }
 
-/** @throws ConfigError if `task_annotations` sets invalid options for the task. */
+/** @throws ConfigError if an option is invalid for the task, or cannot take effect. */
 export function compileTaskType(registered: TaskDefinition, config: Config): TaskType {
   const definition = annotated(registered, config.taskAnnotations);
+  checkClassFields(definition);
   const { options } = definition;
   const effective = withSettings(options, config);
   const { taskAcksOnFailureOrTimeout: acksDefault } = config;
@@ -113,6 +116,12 @@ function storeOptions({ name, options }: TaskDefinition, config: Config): StoreO
           `add it to result_accept_content (now ${JSON.stringify(accepted)}), or choose another resultSerializer`,
       );
     }
+  }
+  if (resultExpires !== undefined && (resultExpires ?? 0) !== (config.resultExpires ?? 0) && needsCleanup(config)) {
+    throw new ConfigError(
+      `task "${name}": resultExpires has no effect in a database, where celery.backend_cleanup deletes all results ` +
+        'by the setting result_expires. Remove the option, and set that instead',
+    );
   }
   if (resultExpires === undefined && resultSerializer === undefined) return undefined;
   return {

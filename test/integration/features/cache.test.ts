@@ -2,10 +2,18 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
-import { BaseTask, defineResource, type Middleware, type SendOptions, type TaskContext } from '../../../src/index.ts';
-import { useRedis } from '../../support/fixture.ts';
+import {
+  BaseTask,
+  Celeriac,
+  defineResource,
+  type Middleware,
+  type SendOptions,
+  type TaskContext,
+} from '../../../src/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { openShop, resultOf } from '../../support/shop.ts';
 import { until } from '../../support/until.ts';
+import { testWorker } from '../../support/worker.ts';
 
 const server = useRedis();
 let shop: ReturnType<typeof openShop>;
@@ -31,6 +39,8 @@ describe('a cached task returns what the same task returns without a cache', () 
   const each = (...values: unknown[]): SendOptions[] => values.map((value) => ({ args: [value] }));
   const byId = (id: unknown) => show(id);
   const byUser = (user: unknown) => show(user);
+  const byTwo = (a: unknown, b: unknown) => show(a, b);
+  const pairs = (sign: string) => [{ args: [`x${sign}y`, 'z'] }, { args: ['x', `y${sign}z`] }, { args: ['x', 'z'] }];
   const ids = [{ kwargs: { id: 1 } }, { kwargs: { id: 2 } }];
   const tenants = ['a', 'b'].map((tenant) => ({ args: [1], headers: { tenant } }));
   const byTenant = (task: TaskContext, id: unknown) => show(task.request.headers['tenant'], id);
@@ -49,6 +59,11 @@ describe('a cached task returns what the same task returns without a cache', () 
     ]
   >([
     ['{id}', byId, each(1, 'a:b'), ['1', 'a%3Ab'], {}, null],
+    ['null:{id}', byId, each(null, 'null'), ['null:%6Eull', 'null:null'], {}, null],
+    ['{a}-{b}', byTwo, pairs('-'), ['x%2Dy-z', 'x-y%2Dz', 'x-z'], {}, null],
+    ['in-{a}:{b}', byTwo, pairs('-'), ['in-x-y:z', 'in-x:y-z', 'in-x:z'], {}, null],
+    ['{a}_to_{b}', byTwo, pairs('_to_'), ['x%5Fto%5Fy_to_z', 'x_to_y%5Fto%5Fz', 'x_to_z'], {}, null],
+    ['{a}v{b}', byTwo, pairs('v'), ['x%76yvz', 'xvy%76z', 'xvz'], {}, null],
     ['{ id }', byId, ids, ['1', '2'], {}, null],
     ['user:{user.id}', byUser, each({ id: 1 }, { id: 2 }), ['user:1', 'user:2'], {}, null],
     ['{user.teamIds.0}', byUser, each({ team_ids: [1] }, { team_ids: [2] }), ['1', '2'], {}, null],
@@ -67,9 +82,7 @@ describe('a cached task returns what the same task returns without a cache', () 
     ['{id:05d}', byId, ids, hashes, {}, 'all arguments'],
     ['{}', byId, ids, hashes, {}, 'all arguments'],
     ['{user.uid}', byUser, each({ id: 1 }, { id: 2 }), hashes, {}, 'all arguments'],
-    ['{header:tenant}', byId, ids, hashes, {}, 'all arguments'],
     ['{my-app}:{id}', byId, ids, ['{my-app}:1', '{my-app}:2'], {}, 'that text'],
-    ['rates', (_unused: number) => show(), each(1, 2), ['rates'], {}, 'names no argument'],
     ['constant', () => show(), [{}], ['constant'], {}, null],
   ])('with the key %s', async (key, handler, calls, names, options, warning) => {
     const { app } = shop;
@@ -95,6 +108,46 @@ describe('a cached task returns what the same task returns without a cache', () 
     for (const word of ['a', 'b']) expect(await resultOf(task.delay({ query: `q=${word}` }))).toBe(word);
     expect(shop.warnings()).toEqual([expect.stringContaining('is not cached')]);
   });
+});
+
+test.each([
+  ['price:shop:item', 'names no argument, so all calls would share one result'],
+  ['{my-app}', 'names no argument'],
+  ['{shop}{item}', 'cannot keep the values of {shop} and {item} apart'],
+  ['{shop}0{item}', 'Put ":" between them'],
+])('the key %s is refused, because different calls would share it', (key, reason) => {
+  const options = { params: ['shop', 'item'], cache: { key } };
+  expect(() => shop.app.task('price', options, () => 1)).toThrow(reason);
+});
+
+test('a call that lacks a header of the key is not cached', async () => {
+  let runs = 0;
+  const task = shop.app.task('report', { cache: { key: '{header:tenant}' } }, () => (runs += 1));
+  await shop.start();
+  expect([await resultOf(task.delay()), await resultOf(task.delay()), await entries()]).toEqual([1, 2, []]);
+  expect(shop.warnings()).toEqual([expect.stringContaining('the call has no header tenant')]);
+});
+
+test('tasks stay apart if the name of one continues like the key of the other', async () => {
+  const report = shop.app.task('report', { cache: { key: '{kind}:{id}' } }, (kind: string, id: number) => [kind, id]);
+  const daily = shop.app.task('report:daily', { cache: { key: '{id}' } }, (id: number) => id);
+  await shop.start();
+  expect([await resultOf(report.delay('daily', 7)), await resultOf(daily.delay(7))]).toEqual([['daily', 7], 7]);
+});
+
+test.each([
+  ['resultBackendTransportOptions', 'a_celeriac:cache:name:key'],
+  ['brokerTransportOptions', 'aceleriac:cache:name:key'],
+])('apps that differ in the global_keyprefix of %s have separate caches', async (setting, key) => {
+  const url = server.freshDb();
+  for (const name of ['a', 'b']) {
+    const own = { taskDefaultQueue: name, [setting]: { global_keyprefix: name } };
+    const app = autoClose(new Celeriac(name, { brokerUrl: url, resultBackend: url, ...own }));
+    const task = app.task('name', { cache: { key: 'key' } }, () => name);
+    await testWorker(app, { nodename: `${name}@h` }).start();
+    expect(await resultOf(task.delay())).toBe(name);
+    expect(await app.broker.command('GET', key)).toBe('"a"');
+  }
 });
 
 describe('only a run that has succeeded fills the cache', () => {

@@ -35,7 +35,7 @@ const KINDS = [
   ['plain task', {}],
   ['job', { job: true }],
   ['limited task', { limits: { concurrency: 1 } }],
-  ['unique task', { unique: {} }],
+  ['unique task', { unique: { by: [] } }],
 ] as const;
 const debounce = { key: 'page', wait: 0.01 };
 

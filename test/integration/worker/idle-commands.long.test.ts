@@ -56,7 +56,7 @@ async function countIdleMinute(options: TaskOptions): Promise<typeof BOUNDS> {
 
 test("an idle worker sends at most twice Python's commands, also with a unique, limited or ordered task", async () => {
   const ordered = { job: true, acksLate: true, limits: { concurrency: 1, keepOrder: true } };
-  const kinds = [{}, { unique: {} }, { limits: { rate: '5/s' } }, ordered];
+  const kinds = [{}, { unique: { by: [] } }, { limits: { rate: '5/s' } }, ordered];
   for (const counts of await Promise.all(kinds.map(countIdleMinute)))
     expect(KINDS.filter((kind) => counts[kind] > BOUNDS[kind]).map((kind) => `${kind}: ${counts[kind]}`)).toEqual([]);
 }, 400_000);

@@ -146,16 +146,16 @@ test('remote control shows a limit and changes it at runtime', async () => {
   expect((await limits())['limits.by_key']).toMatchObject({ concurrency: 5, running: { a: 5 }, waiting: { a: 3 } });
 }, 300_000);
 
-test("a call without a valid limit key either runs unlimited or fails, depending on the task's option", async () => {
+test("a call without a valid limit key either shares a key or fails, depending on the task's option", async () => {
   const worker = await start();
   const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
-  const open = [null, { id: 1 }].map((key) => client.sendTask('limits.by_key', { args: [log, key] }));
+  const open = [null, null].map((key) => client.sendTask('limits.by_key', { args: [log, key] }));
   for (const sent of open) await (await sent).get({ timeout: 30 });
-  await until('it says so', () => worker.output().includes('runs without its limit'));
-  expect(worker.output().split('runs without its limit').length).toBe(2);
-  const refused = await client.sendTask('limits.strict', { args: [log, ['no key']] });
+  await until('it says so', () => worker.output().includes('shares its limit'));
+  expect(worker.output().split('shares its limit').length).toBe(2);
+  const refused = await client.sendTask('limits.strict', { args: [log, null] });
   await expect(refused.get({ timeout: 30 })).rejects.toThrow(
-    'the message has a list as its argument key, which cannot be a key, by which it is limited',
+    'the message has null in its argument key, by which it is limited',
   );
   for (let i = 0; i < 3; i += 1)
     await expect((await client.sendTask('limits.fails')).get({ timeout: 30 })).rejects.toThrow('always');

@@ -25,7 +25,7 @@ beforeAll(async () => {
   );
   app.task(
     'shared',
-    { bind: true, params: ['note'], unique: { onDuplicate: 'join' } },
+    { bind: true, params: ['note'], unique: { by: [], onDuplicate: 'join' } },
     (task: TaskContext, note: string) => actions.get(note)?.(task) ?? note,
   );
   autoClose(await startTestWorker(app, { concurrency: 4 }));

@@ -153,11 +153,11 @@ test('inspect shows which task holds a unique key, and a call without a valid ke
   await until('it runs', () => lines('+').length === 1);
   const answers = await client.control.inspect({ timeout: 30, limit: 1 }).request('limits');
   expect(Object.values(answers ?? {})[0]).toMatchObject({ 'unique/unique.skip': { taken: { 'shop:5': first.id } } });
-  const open = [null, { id: 1 }].map((key) => client.sendTask('unique.skip', { args: [log, key, 0] }));
+  const open = [null, null].map((key) => client.sendTask('unique.skip', { args: [log, key, 0] }));
   for (const sent of open) await (await sent).get({ timeout: 30 });
   expect(worker.output().split('runs without the key that makes it unique').length).toBe(2);
-  await expect((await client.sendTask('unique.strict', { args: [log, ['a']] })).get({ timeout: 30 })).rejects.toThrow(
-    'the message has a list as its argument key, which cannot be a key, by which it is unique',
+  await expect((await client.sendTask('unique.strict', { args: [log, null] })).get({ timeout: 30 })).rejects.toThrow(
+    'the message has null in its argument key, by which it is unique',
   );
 }, 300_000);
 

@@ -105,19 +105,6 @@ test('iterate(10) throws a TypeError instead of waiting forever', async () => {
   );
 });
 
-test('a task name that is registered twice is logged, unless the handler is the same or replaces a built-in task', () => {
-  const lines: string[] = [];
-  const twice = new Celeriac('twice');
-  twice.configure({ logger: keepingLogger(lines) });
-  const first = () => 1;
-  twice.task('mails.send', first);
-  twice.task('mails.send', first);
-  twice.task('celery.health_check', first);
-  expect(lines).toEqual([]);
-  twice.task('mails.send', () => 2);
-  expect(lines).toEqual([expect.stringMatching(/^WARNING Task "mails.send" is registered twice/u)]);
-});
-
 test('the app logs a warning if settings are passed instead of its name', () => {
   const lines: string[] = [];
   const named = new Celeriac({ brokerUrl: 'redis://localhost:1/0' } as never);

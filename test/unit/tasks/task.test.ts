@@ -99,17 +99,17 @@ describe('the task registry', () => {
     expect(registry.get('__proto__')).toBe(odd);
   });
 
-  test('keeps the last registration of a name and reports the replacement', () => {
-    const replaced: string[] = [];
-    const registry = new TaskRegistry((name) => replaced.push(name));
-    const handler = () => 1;
-    const second = task('t', handler);
+  test('keeps the last registration of a name, and refuses to serve it until the name is removed', () => {
+    const registry = new TaskRegistry();
+    const second = task('t', () => 1);
     registry.register(task('t'));
     registry.register(second);
     expect(registry.get('t')).toBe(second);
-    expect(replaced).toEqual(['t']);
-    registry.register(task('t', handler)); // the same handler, as from a module imported twice, is not reported
-    expect(replaced).toEqual(['t']);
+    expect(() => registry.serve()).toThrow('task "t" is defined twice');
+    expect(() => registry.serve()).toThrow('task "t" is defined twice');
+    registry.unregister('t');
+    registry.register(second);
+    expect(registry.serve()).toEqual([second]);
   });
 
   test('lists names in sorted order, and includes built-in tasks only on request', () => {

@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Debounced, DebounceRequest } from './debounced.ts';
 import { ConfigError } from '../../../errors.ts';
+import { keyName, keyText } from '../../../tasks/arguments/key-text.ts';
 import type { SendOptions } from '../../../tasks/options/send-options.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import type { Revoked } from '../../../client/control/revoked.ts';
@@ -17,7 +18,8 @@ type Debounce = NonNullable<SendOptions['debounce']>;
 /** Options that conflict with `debounce`, because it sets the task's time and id itself. */
 const CONFLICTING_OPTIONS = ['countdown', 'eta', 'taskId'] as const satisfies readonly (keyof SendOptions)[];
 
-const MAX_KEY_LENGTH = 256;
+/** Matches a placeholder of a cache's key, such as `{id}`, `{user.id}` or `{header:tenant}`, but no JSON or GUID. */
+const PLACEHOLDER = /\{\s*(?:header:[^{}]+|[a-z_$][\w$.]*\s*)\}/iu;
 
 export interface DebouncePorts {
   readonly config: ScopeConfig;
@@ -39,7 +41,7 @@ export async function sendDebounced(taskName: string, options: SendOptions, port
     throw new ConfigError(`task "${taskName}": debounce needs a queue, and this task goes to exchange "${exchange}"`);
   const { debounce, ...call } = snapshot(options);
   const { key, wait, maxWait } = validateDebounce(taskName, debounce as Debounce, call);
-  const name = `${taskName}:${scopedKey(ports.config, call.headers, String(key))}`;
+  const name = `${keyName(taskName)}:${scopedKey(ports.config, call.headers, keyText(key))}`;
   return ports.debounced().call({ name, queue, wait, maxWait }, (request) => {
     const { waiting, secondsLeft } = request;
     if (waiting === null || ports.revoked.has(waiting.id)) {
@@ -60,8 +62,11 @@ function validateDebounce(taskName: string, debounce: Debounce, call: SendOption
   const { key, wait, maxWait, ...others } = debounce;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) fail(` has no option "${unknown}" (known are key, wait, maxWait)`);
-  const isKey = typeof key === 'string' ? key !== '' && key.length <= MAX_KEY_LENGTH : Number.isFinite(key);
-  if (!isKey) fail(`.key must be a number or a string of 1 to ${MAX_KEY_LENGTH} characters`);
+  const isKey = typeof key === 'string' ? key !== '' : Number.isFinite(key);
+  if (!isKey) fail('.key must be a number or a string that is not empty');
+  const [placeholder] = PLACEHOLDER.exec(String(key)) ?? [];
+  if (placeholder !== undefined)
+    fail(`.key is no template, so ${placeholder} would merge all calls. Put the value itself into the key`);
   if (!(Number.isFinite(wait) && wait > 0)) fail('.wait must be a number of seconds above 0');
   if (maxWait !== undefined && !(Number.isFinite(maxWait) && maxWait >= wait))
     fail(`.maxWait must be a number of seconds, and not below wait (${wait})`);

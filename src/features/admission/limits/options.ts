@@ -6,7 +6,7 @@
 import { ConfigError } from '../../../errors.ts';
 import type { LimitConfig } from './limit-config.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
-import { isKeyNames, type KeyNames } from '../../../tasks/arguments/argument-key.ts';
+import { hasKeyNames, isKeyNames, type KeyNames } from '../../../tasks/arguments/argument-key.ts';
 import { readRate, invalidRateMessage } from '../../../tasks/context/rate.ts';
 import type { LimitOptions } from '../../../tasks/options/feature-types.ts';
 import { checkOptionNames } from '../../../tasks/options/row.ts';
@@ -78,11 +78,11 @@ function checkValues(where: string, limits: Readonly<Record<string, unknown>>): 
     throw new ConfigError(`${where}.keepOrder requires a concurrency limit: add concurrency: 1`);
   if (onBadKey !== undefined && onBadKey !== 'run' && onBadKey !== 'fail')
     throw new ConfigError(`${where}.onBadKey must be 'run' or 'fail'`);
-  if (onBadKey !== undefined && by === undefined && fairBy === undefined)
+  if (onBadKey !== undefined && !hasKeyNames(by) && !hasKeyNames(fairBy))
     throw new ConfigError(`${where}.onBadKey has no effect without "by"`);
 }
 
-/** @throws ConfigError if `by` is set, but not to one or more names of arguments. */
+/** @throws ConfigError if `by` is set, but not to names of arguments. */
 export function checkBy(where: string, by: unknown): void {
   if (by === undefined || isKeyNames(by)) return;
   throw new ConfigError(
@@ -104,14 +104,6 @@ export function parseLimitConfig(
     ...(rate === undefined ? {} : parseRateConfig(where, rate)),
     ...(strictRate === true ? { strictRate } : {}),
   };
-}
-
-/**
- * Percent-encodes `:` and `%` in a limit's name. The name is joined with an argument value as `name:value`, which is
- * split at the first colon.
- */
-export function limitName(name: string): string {
-  return /[%:]/u.test(name) ? name.replace(/[%:]/gu, encodeURIComponent) : name;
 }
 
 function parseRateConfig(where: string, rate: unknown): LimitConfig {

@@ -1,8 +1,15 @@
 /** Derives the limits that apply to a task in a queue, and the names under which Redis counts them. */
-import { keyReader, type KeyNames, type KeyReader } from '../../../tasks/arguments/argument-key.ts';
+import {
+  BadKey,
+  hasKeyNames,
+  keyReader,
+  type KeyNames,
+  type KeyReader,
+} from '../../../tasks/arguments/argument-key.ts';
 import type { LimitOptions } from '../../../tasks/options/feature-types.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
-import { limitName, type QueueLimitOptions } from './options.ts';
+import { keyName } from '../../../tasks/arguments/key-text.ts';
+import type { QueueLimitOptions } from './options.ts';
 
 /** A limit or a `fairBy` rule, as it applies to one task type in one queue. */
 export interface Rule {
@@ -12,10 +19,10 @@ export interface Rule {
    * `by`.
    */
   readonly read: KeyReader | null;
-  readonly failsWithoutKey: boolean;
+  /** Undefined if calls without a key share one. */
+  readonly onBadKey: LimitOptions['onBadKey'];
   readonly limitsConcurrency: boolean;
   readonly keepsOrder: boolean;
-  readonly isFairBy: boolean;
 }
 
 /**
@@ -23,7 +30,7 @@ export interface Rule {
  * like a limit without a concurrency or rate.
  */
 export function queueLimitName(queue: string, kind: 'queue' | 'turns' = 'queue'): string {
-  return `${kind}/${limitName(queue)}`;
+  return `${kind}/${keyName(queue)}`;
 }
 
 /**
@@ -38,16 +45,22 @@ export function rulesOf(
   const { limits } = definition.options;
   const { fairBy, rate, concurrency, onBadKey } = queueOptions;
   const rules: Rule[] = [];
-  if (fairBy !== undefined)
-    rules.push({ ...ruleOf(queueLimitName(queue, 'turns'), { by: fairBy, onBadKey }, definition), isFairBy: true });
+  if (fairBy !== undefined) {
+    // Even with 'run', a call without a key must not overtake the others.
+    const turns = { by: fairBy, onBadKey: onBadKey === 'fail' ? onBadKey : undefined };
+    rules.push(ruleOf(queueLimitName(queue, 'turns'), turns, definition));
+  }
   if (rate !== undefined || concurrency !== undefined)
     rules.push(ruleOf(queueLimitName(queue), queueOptions, definition));
-  if (limits !== undefined) rules.push(ruleOf(limitName(limits.name ?? definition.name), limits, definition));
+  if (limits !== undefined) rules.push(ruleOf(keyName(limits.name ?? definition.name), limits, definition));
   return rules;
 }
 
-export function limitKeyOf(name: string, key: string | null): string {
-  return key === null ? name : `${name}:${key}`;
+/** Returns the counter of a call for which the rule has read `key`, or null if the rule does not count that call. */
+export function limitKeyOf({ name, onBadKey }: Rule, key: string | BadKey | undefined): string | null {
+  if (key instanceof BadKey && onBadKey !== undefined) return null;
+  const text = key instanceof BadKey ? key.partialKey : key;
+  return typeof text === 'string' ? `${name}:${text}` : name;
 }
 
 function ruleOf(
@@ -60,10 +73,9 @@ function ruleOf(
 ): Rule {
   return {
     name,
-    read: options.by === undefined ? null : keyReader(options.by, definition),
-    failsWithoutKey: options.onBadKey === 'fail',
+    read: hasKeyNames(options.by) ? keyReader(options.by, definition) : null,
+    onBadKey: options.onBadKey,
     limitsConcurrency: options.concurrency !== undefined,
     keepsOrder: options.keepOrder === true,
-    isFairBy: false,
   };
 }

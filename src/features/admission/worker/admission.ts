@@ -1,6 +1,7 @@
 /** Attaches admission to a worker. Most workers need neither limits nor unique keys, so those gates are loaded on demand. */
 import type { NumberingRules } from '../../../broker/fetching/numbering.ts';
 import type { Treatment } from '../../../broker/fetching/scripts.ts';
+import { ConfigError } from '../../../errors.ts';
 import { MAP_TASKS } from '../../../tasks/map-slices.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import type { Parts } from '../../../worker/parts.ts';
@@ -88,6 +89,7 @@ export class Admission implements WorkerFeature, Resources {
   }
 
   start(): Promise<void> {
+    checkJoins(this.#parts);
     const { config, channel, types } = this.#parts;
     const tasks = [...types.values()].map(({ definition }) => definition.options);
     const hasLimits =
@@ -127,6 +129,17 @@ export class Admission implements WorkerFeature, Resources {
       this.#limitsOpening = undefined;
       throw error;
     }
+  }
+}
+
+/** @throws ConfigError if duplicates would join a task that stores no result for them. */
+function checkJoins({ types, backend }: Ports): void {
+  for (const [name, { definition, ignoreResult }] of types) {
+    if (definition.options.unique?.onDuplicate !== 'join' || (backend.isEnabled && !ignoreResult)) continue;
+    const cure = backend.isEnabled
+      ? 'task_ignore_result is set. Give the task ignoreResult: false'
+      : 'there is no result backend. Set result_backend';
+    throw new ConfigError(`task "${name}": unique.onDuplicate 'join' needs the other task's result, but ${cure}`);
   }
 }
 

@@ -3,7 +3,8 @@ import { ConfigError } from '../../../errors.ts';
 import type { LimitConfig } from '../limits/limit-config.ts';
 import { pyRepr } from '../../../protocol/values/python-repr.ts';
 import { nearestName } from '../../../util/values/nearest.ts';
-import { parseLimitConfig, limitName } from '../limits/options.ts';
+import { keyName } from '../../../tasks/arguments/key-text.ts';
+import { parseLimitConfig } from '../limits/options.ts';
 import { command, nok, ok, ANY_KWARGS, valueError, type CommandTable } from '../../../worker/control/command.ts';
 import type { Parts } from '../../../worker/parts.ts';
 
@@ -26,7 +27,7 @@ export function sharedLimitCommands({ channel, broker, logger, app, types }: Por
       if (typeof name !== 'string') throw valueError(`name must be the name of a limit, not ${pyRepr(name)}`);
       const change = changeOf(what, value);
       const { changeLimitConfig, limitNames } = await import('../limits/limit-config.ts');
-      if (!(await changeLimitConfig(channel.redis, keys, channel.queues, limitName(name), change))) {
+      if (!(await changeLimitConfig(channel.redis, keys, channel.queues, keyName(name), change))) {
         const nearest = nearestName(name, (await limitNames(channel.redis, keys)).map(decodeURIComponent));
         return nok(nearest === null ? 'unknown limit' : `unknown limit (did you mean ${pyRepr(nearest)}?)`);
       }

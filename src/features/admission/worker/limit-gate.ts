@@ -42,7 +42,7 @@ export class LimitGate {
   readonly #parts: LimitPorts;
   readonly #queueLimits: ReadonlyMap<string, QueueLimitOptions>;
   readonly #rules = new Map<TaskDefinition, Map<string, readonly Rule[]>>();
-  /** Names of the tasks for which a missing or invalid `by` argument has already been logged. */
+  /** Names of the tasks for which a missing key has already been logged. */
   readonly #warned = new Set<string>();
 
   constructor(parts: LimitPorts, waitLists: WaitLists, queueLimits: ReadonlyMap<string, QueueLimitOptions>) {
@@ -208,10 +208,8 @@ export class LimitGate {
       definition: this.#parts.types.get(call.task)?.definition,
     };
     let ordered: string | null = null;
-    for (const { name, read, keepsOrder } of definition === undefined ? [] : this.#rulesIn(queue, definition)) {
-      const key = read === null ? null : read(args, kwargs, call.headers);
-      if (keepsOrder && !(key instanceof BadKey)) ordered = limitKeyOf(name, key);
-    }
+    for (const rule of definition === undefined ? [] : this.#rulesIn(queue, definition))
+      if (rule.keepsOrder) ordered = limitKeyOf(rule, rule.read?.(args, kwargs, call.headers)) ?? ordered;
     return ordered;
   }
 
@@ -243,34 +241,27 @@ export class LimitGate {
     const { args, kwargs } = this.#nextItemOf(request.headers.task, request.kwargs) ?? request;
     const limitKeys: string[] = [];
     let ordered: string | null = null;
-    for (const { name, read, failsWithoutKey, keepsOrder, isFairBy } of rules) {
-      const key = read === null ? null : read(args, kwargs, request.headers.custom);
+    for (const rule of rules) {
+      const key = rule.read?.(args, kwargs, request.headers.custom);
       if (key instanceof BadKey) {
-        if (failsWithoutKey)
+        if (rule.onBadKey === 'fail')
           return new PythonError('ValueError', [`the message ${key.reason}, by which it is limited`]);
-        this.#warn(
-          request,
-          isFairBy ? 'shares one fairBy group with all tasks that have no key' : 'runs without its limit',
-          key,
-        );
-        if (isFairBy) limitKeys.push(name);
-        continue;
+        if (rule.onBadKey === undefined) this.#warn(request, key);
       }
-      limitKeys.push(limitKeyOf(name, key));
-      if (keepsOrder) ordered = limitKeyOf(name, key);
+      const limitKey = limitKeyOf(rule, key);
+      if (limitKey === null) continue;
+      limitKeys.push(limitKey);
+      if (rule.keepsOrder) ordered = limitKey;
     }
     return { limitKeys, ordered };
   }
 
-  /**
-   * Warns about a missing or invalid `by` argument. Logs once per task name, because thousands of messages may be
-   * affected.
-   */
-  #warn({ name, id }: Request, consequence: string, { reason }: BadKey): void {
+  /** Warns about a missing key, which may be misspelled. Logs once per task name, because thousands of messages may lack it. */
+  #warn({ name, id }: Request, { reason }: BadKey): void {
     if (this.#warned.has(name)) return;
     this.#warned.add(name);
     this.#parts.logger.warn(
-      `Task ${name}[${id}] ${consequence}: the message ${reason}. Further occurrences are not logged`,
+      `Task ${name}[${id}] shares its limit with other calls that lack a key: the message ${reason}. Further occurrences are not logged`,
     );
   }
 }

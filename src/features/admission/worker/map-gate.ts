@@ -1,11 +1,12 @@
 /** Decides how many items of a `map` or `starmap` may run under the permit that its message has (tasks/map-slices.ts). */
-import { keyReader, type KeyReader } from '../../../tasks/arguments/argument-key.ts';
+import type { Args } from '../../../tasks/arguments/binding.ts';
 import { readMapCall, withProgress, type MapCall } from '../../../tasks/map-slices.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import { pythonConsumers } from '../../../broker/places/python-consumers.ts';
+import { limitKeyOf, rulesOf } from '../limits/rules.ts';
 
 type Ports = Pick<Parts, 'types' | 'channel' | 'broker' | 'config' | 'logger'>;
 
@@ -21,9 +22,9 @@ export function planMapSlice(request: Request, { types, channel, broker, config,
   const map = readMapCall(request.headers.task, request.kwargs);
   const definition = map === null ? undefined : types.get(map.task)?.definition;
   if (map === null || definition === undefined) return true;
-  const { rate, by, keepOrder } = definition.options.limits ?? {};
-  const reader = by === undefined ? null : keyReader(by, definition);
-  const read: KeyReader | null = reader && ((item) => reader(item, {}, request.headers.custom));
+  const { rate, keepOrder } = definition.options.limits ?? {};
+  const [rule] = rulesOf(definition, request.delivery.queue);
+  const read = (item: Args): unknown => rule && limitKeyOf(rule, rule.read?.(item, {}, request.headers.custom));
   const first = map.done.length;
   // A rate counts each item. A concurrency permit covers the items up to the next one with another key.
   const end = endOfKey(map, read, rate === undefined ? map.count : first + 1);
@@ -50,11 +51,10 @@ export function planMapSlice(request: Request, { types, channel, broker, config,
 }
 
 /** Returns the index of the first item whose key differs from that of the next item to run, but at most `max`. */
-function endOfKey(map: MapCall, read: KeyReader | null, max: number): number {
-  if (read === null) return max;
+function endOfKey(map: MapCall, read: (item: Args) => unknown, max: number): number {
   const first = map.done.length;
-  const key = read(map.argsAt(first) ?? [], {});
+  const key = read(map.argsAt(first) ?? []);
   let end = first + 1;
-  while (end < max && read(map.argsAt(end) ?? [], {}) === key) end += 1;
+  while (end < max && read(map.argsAt(end) ?? []) === key) end += 1;
   return end;
 }

@@ -8,7 +8,8 @@ import { WaitLists } from '../limits/wait-lists.ts';
 import { withUnlimitedRetries } from '../../../redis/base/options.ts';
 import { openSubscriber } from '../../../redis/connection/subscriber.ts';
 import { MAP_TASKS } from '../../../tasks/map-slices.ts';
-import { parseLimitConfig, limitName, readQueueLimits, type QueueLimitOptions } from '../limits/options.ts';
+import { keyName } from '../../../tasks/arguments/key-text.ts';
+import { parseLimitConfig, readQueueLimits, type QueueLimitOptions } from '../limits/options.ts';
 import { nearestName } from '../../../util/values/nearest.ts';
 import type { TaskType } from '../../../worker/request/task-type.ts';
 import { isStaleLimit } from './stale-limits.ts';
@@ -101,7 +102,7 @@ function limitConfigsOf(
   for (const { definition } of types.values()) {
     const { limits } = definition.options;
     if (limits === undefined) continue;
-    const name = limitName(limits.name ?? definition.name);
+    const name = keyName(limits.name ?? definition.name);
     const limitConfig = parseLimitConfig(`task "${definition.name}": limits`, limits);
     const before = limitConfigs.get(name);
     if (before !== undefined && JSON.stringify(before) !== JSON.stringify(limitConfig))

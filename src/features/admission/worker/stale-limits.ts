@@ -2,7 +2,7 @@
  * Detects limits that are still stored in Redis but have been removed from the code. Messages no longer need to wait
  * for them.
  */
-import { limitName } from '../limits/options.ts';
+import { keyName } from '../../../tasks/arguments/key-text.ts';
 import type { TaskType } from '../../../worker/request/task-type.ts';
 
 const QUEUE_PREFIX = 'queue/';
@@ -21,6 +21,6 @@ export function isStaleLimit(
   // in its `limits.name` option.
   return ![...types.values()].some(({ definition }) => {
     const { limits } = definition.options;
-    return limits?.name !== undefined && limitName(limits.name) === name;
+    return limits?.name !== undefined && keyName(limits.name) === name;
   });
 }

@@ -106,9 +106,27 @@ test('a debounced call runs after its wait has elapsed', async () => {
   expect(await (await index(app, 'short', { key: 'short', wait: 0.1 })).get({ timeout: 60 })).toBe('short is indexed');
 });
 
+test('debounced calls are merged only if both their task and their key are the same', async () => {
+  const long = 'a'.repeat(300);
+  const calls = [
+    ['mail', 'daily:7'],
+    ['mail:daily', '7'],
+    ['mail', '{"id":7}'],
+    ['mail', `${long}1`],
+    ['mail', `${long}2`],
+  ] as const;
+  const send = async ([task, key]: (typeof calls)[number]) =>
+    (await app.sendTask(task, { queue: 'unserved', debounce: { key, wait: 3600 } })).id;
+  const ids = await Promise.all(calls.map(send));
+  expect(new Set(ids).size).toBe(calls.length);
+  expect(await Promise.all(calls.map(send))).toEqual(ids);
+});
+
 test.each([
-  [{ key: '', wait: 1 }, {}, /debounce\.key must be a number or a string of 1 to 256 characters/],
-  [{ key: 'a'.repeat(257), wait: 1 }, {}, /debounce\.key/],
+  [{ key: '', wait: 1 }, {}, /debounce\.key must be a number or a string that is not empty/],
+  [{ key: 'note {id}', wait: 1 }, {}, /debounce\.key is no template, so \{id\} would merge all calls/],
+  [{ key: '{ note.id }', wait: 1 }, {}, /is no template/],
+  [{ key: '{header:x-tenant}', wait: 1 }, {}, /is no template/],
   [{ key: 1, wait: 0 }, {}, /debounce\.wait must be a number of seconds above 0/],
   [{ key: 1, wait: 5, maxWait: 1 }, {}, /debounce\.maxWait must be .* not below wait \(5\)/],
   [{ key: 1, wait: 5, maxwait: 9 }, {}, /debounce has no option "maxwait" \(known are key, wait, maxWait\)/],

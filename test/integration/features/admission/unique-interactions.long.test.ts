@@ -53,7 +53,7 @@ beforeAll(async () => {
   for (const release of ['done', 'started'] as const)
     app.task(
       `drops.${release}`,
-      { bind: true, unique: { onDuplicate: 'join', until: release } },
+      { bind: true, unique: { by: [], onDuplicate: 'join', until: release } },
       (task, link: 'chain' | 'callbacks', note: string) => {
         task.request[link] = release === 'done' ? null : [];
         return work(note);

@@ -35,7 +35,7 @@ async function shop(settings: Settings = {}, error = 'declined') {
   const params = ['order', 'password?'];
   const tasks = {
     charge: app.task('charge', { params }, work),
-    once: app.task('once', { params, unique: {}, acksLate: true }, work),
+    once: app.task('once', { params, unique: { by: [] }, acksLate: true }, work),
     listed: app.task('listed', { params, deadLetterQueue: 'failed' }, work),
     job: app.task('job', { params, job: true }, work),
     echo: app.task('echo', (value: unknown) => value),

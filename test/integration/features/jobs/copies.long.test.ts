@@ -92,9 +92,9 @@ describe('a copy is dropped', () => {
   test.each<[string, object]>([
     ['no other option', {}],
     ['early acks', { acksLate: false }],
-    ['a unique key', { unique: {} }],
-    ['a unique key that calls join', { unique: { onDuplicate: 'join' } }],
-    ['a unique key until its start', { unique: { until: 'started' } }],
+    ['a unique key', { unique: { by: [] } }],
+    ['a unique key that calls join', { unique: { by: [], onDuplicate: 'join' } }],
+    ['a unique key until its start', { unique: { by: [], until: 'started' } }],
     ['a limit that keeps the order', { limits: { concurrency: 1, keepOrder: true } }],
   ])('while a job with %s waits', async (_, options) => {
     await start(approved, options);
@@ -338,7 +338,7 @@ describe('a copy is parked', () => {
   });
 
   test('and runs after the job if the task is unique with after', async () => {
-    await start(running, { unique: { onDuplicate: 'after', until: 'started' } });
+    await start(running, { unique: { by: [], onDuplicate: 'after', until: 'started' } });
     await send();
     await until('the run', () => did.length > 0);
     await send();

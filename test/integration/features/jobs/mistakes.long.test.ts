@@ -117,7 +117,9 @@ describe('a child that needs what its parent keeps', () => {
       call(task, 'render', other),
     );
     app.task('review', { ...JOB, limits: ORDERED }, (task, id: number) => task.waitFor(`approval ${id}`));
-    app.task('sync', { ...JOB, unique: { onDuplicate: 'after' } }, (task, id: number) => call(task, 'sync', id, 600));
+    app.task('sync', { ...JOB, unique: { by: [], onDuplicate: 'after' } }, (task, id: number) =>
+      call(task, 'sync', id, 600),
+    );
     await testWorker(app, { concurrency: 8 }).start();
     await untilWaiting(await manager.createJob('review', { args: [2] }));
     await manager.createJob('publish', { args: [1, 2] });

@@ -188,7 +188,7 @@ describe('a suspended job', () => {
       });
     const limited = define('limited', { limits: { concurrency: 1 } });
     const ordered = define('ordered', { limits: { concurrency: 1, keepOrder: true } });
-    const unique = define('unique', { unique: {}, acksLate: false });
+    const unique = define('unique', { unique: { by: [] }, acksLate: false });
     await work();
     const [first] = [await ordered.delay(1), await ordered.delay(2), await limited.delay(1), await limited.delay(2)];
     await unique.delay(1);
@@ -253,8 +253,8 @@ describe('a suspended job', () => {
 
 describe('a cached task that has begun its steps', () => {
   const cached = (middle: (task: TaskContext) => Promise<unknown>, owner = app) =>
-    owner.task('cached', { ...JOB, cache: { key: 'same' } }, async (task, isQuick: boolean) => {
-      await task.step('reserve', () => null);
+    owner.task('cached', { ...JOB, cache: { key: '{item}' } }, async (task, isQuick: boolean, item = 'same') => {
+      await task.step('reserve', () => item);
       if (!isQuick) await middle(task);
       return task.step('release', () => task.request.id);
     });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { ConfigError } from '../../../../src/errors.ts';
-import { parseLimitConfig, limitName } from '../../../../src/features/admission/limits/options.ts';
+import { parseLimitConfig } from '../../../../src/features/admission/limits/options.ts';
 import { defineTask } from '../../../support/define-task.ts';
 
 const define = (options: object) => () => defineTask('tasks.export', options, (tenant_id: string) => tenant_id);
@@ -68,9 +68,4 @@ test('strictRate: false leaves the stored config as it is, so that a change made
   expect(parseLimitConfig('limits', { rate: 1, strictRate: false })).toStrictEqual(
     parseLimitConfig('limits', { rate: 1 }),
   );
-});
-
-test('limitName escapes colons and percent signs', () => {
-  expect(limitName('tasks.export')).toBe('tasks.export');
-  expect(limitName('a:b%')).toBe('a%3Ab%25');
 });

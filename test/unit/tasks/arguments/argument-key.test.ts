@@ -3,13 +3,7 @@ import { runInThisContext } from 'node:vm';
 import { z } from 'zod';
 import { ConfigError } from '../../../../src/errors.ts';
 import { DateTime, Uuid } from '../../../../src/protocol/values/typed-values.ts';
-import {
-  BadKey,
-  checkKeyNames,
-  isKeyNames,
-  keyReader,
-  MAX_KEY_LENGTH,
-} from '../../../../src/tasks/arguments/argument-key.ts';
+import { BadKey, checkKeyNames, isKeyNames, keyReader } from '../../../../src/tasks/arguments/argument-key.ts';
 import { defineTask } from '../../../support/define-task.ts';
 
 const task = defineTask('tasks.export', {}, (tenant_id: string, order: object, page = 1) => [tenant_id, order, page]);
@@ -92,13 +86,7 @@ describe("keyReader derives a limit or unique key from a call's arguments", () =
 test.each([
   ['missing', {}, 'has no argument tenant_id'],
   ['null', { tenant_id: null }, 'has null in its argument tenant_id'],
-  ['an object', { tenant_id: { id: 1 } }, 'has an object as its argument tenant_id, which cannot be a key'],
-  ['a list', { tenant_id: [1] }, 'has a list as its argument tenant_id, which cannot be a key'],
-  [
-    'huge',
-    { tenant_id: 'x'.repeat(MAX_KEY_LENGTH + 1) },
-    'has a key of 257 characters in tenant_id, but the maximum is 256',
-  ],
+  ['a set', { tenant_id: new Set([1]) }, 'has a value that JSON cannot hold in its argument tenant_id'],
 ])('keyReader rejects a value that is %s, and gives the reason', (_what, kwargs, reason) => {
   expect(reasonOf(keyReader('tenant_id', task)([], kwargs))).toBe(reason);
 });
@@ -127,7 +115,7 @@ test.each([
   [['a', 'b.c'], true],
   ['', false],
   ['a..b', false],
-  [[], false],
+  [[], true],
   [0, true],
   [['a', 7], true],
   [-1, false],
@@ -160,9 +148,16 @@ describe('a name that a minifier may have replaced', () => {
   });
 });
 
-test('a key of several arguments is invalid if they are too long together, and the reason names all of them', () => {
-  const half = 'x'.repeat(MAX_KEY_LENGTH / 2);
+test('a key of several arguments is hashed if they are too long together', () => {
+  const half = 'x'.repeat(128);
   const read = keyReader(['tenant_id', 'page'], task);
   expect(read([half, {}, half.slice(1)], {})).toBe(`${half},${half.slice(1)}`);
-  expect(reasonOf(read([half, {}, half], {}))).toContain('tenant_id, page');
+  expect(read([half, {}, half], {})).toMatch(/^#[\da-f]{64}$/u);
+});
+
+test('a key that lacks some of its parts keeps the others, apart from every complete key', () => {
+  const read = keyReader(['tenant_id', 'order'], task);
+  expect(read(['acme', null], {})).toMatchObject({ reason: 'has null in its argument order', partialKey: 'acme,%' });
+  expect(read(['acme', '%'], {})).toBe('acme,%25');
+  expect(read([], {})).toMatchObject({ reason: 'has no argument tenant_id', partialKey: null });
 });
