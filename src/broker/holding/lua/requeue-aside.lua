@@ -1,5 +1,5 @@
 -- Requeues the messages in an aside list at the front of their source lists. The first formats keep messages
--- there until they had validated them. Each item has the format `<length of key>:<key of list><message>`.
+-- there until they are validated. Each item has the format `<length of key>:<key of list><message>`.
 --
 -- KEYS  1 aside
 -- Returns the number of messages moved.
