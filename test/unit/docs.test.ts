@@ -155,6 +155,9 @@ describe('docs/reference/redis-keys.md', () => {
       .map((folder) => read(`src/${folder}/keys.ts`))
       .join('');
     const made = [...sources.matchAll(/[#{]own(?:\([`']|(?:Prefix)?\})([a-z]+)/g)].map(([, name = '']) => name);
+    // These two come before the layer of jobs, and so make their keys themselves.
+    for (const file of ['caching', 'throttle'])
+      made.push(/[`}]celeriac:([a-z]+):/.exec(read(`src/tasks/context/${file}.ts`))?.[1] ?? '');
     const listed = [...read('docs/reference/redis-keys.md').matchAll(/^\| `celeriac:([a-z]+)/gm)].map(
       ([, name = '']) => name,
     );

@@ -19,7 +19,7 @@ const NOT_SHOWN = [
   /^operations\/state\/advice\.ts$/u,
   // Errors that keep a program from starting.
   /^(?:backend\/choice|beat\/runs-file|broker\/routing\/queues|client\/load-settings|manager\/api\/auth|tasks\/loader)\.ts$/u,
-  /^(?:util\/system\/package-version|worker\/pool\/base\/descriptors|worker\/pool\/wire\/link)\.ts$/u,
+  /^(?:app\/open-app|util\/system\/package-version|worker\/pool\/base\/descriptors|worker\/pool\/wire\/link)\.ts$/u,
   // Lines of a worker's log, and the API's manual.
   /^(?:broker\/leases\/lease-thread|log\/celery-log-lines|manager\/api\/page)\.ts$/u,
 ];

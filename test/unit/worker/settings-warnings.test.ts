@@ -176,11 +176,3 @@ test("a scope header with a name of Celery's causes a warning", async () => {
     expect.stringContaining(`"group" is one of Celery's own headers`),
   ]);
 });
-
-test.each(['autoretryFor', 'dontAutoretryFor', 'throws'])('a function in %s causes a warning', async (option) => {
-  const app = new Celeriac('warned');
-  app.configure({ env: {} });
-  app.task('right', { [option]: [RangeError, 'Timeout'] }, () => null);
-  app.task('wrong', { [option]: [() => true] }, () => null);
-  expect(await settingsWarnings(app)).toEqual([expect.stringContaining(`task "wrong": ${option} has a function`)]);
-});

@@ -71,6 +71,12 @@ describe('resolveTaskOptions rejects', () => {
     ['autoretryFor', TypeError, 'a list of error classes or exception names, not a function'],
     ['throws', [5], 'a list of error classes or exception names, not a list that contains 5'],
     ['autoretryFor', [() => true], 'a list of error classes or exception names, not a list that contains a function'],
+    [
+      'dontAutoretryFor',
+      [() => true],
+      'a list of error classes or exception names, not a list that contains a function',
+    ],
+    ['throws', [() => true], 'a list of error classes or exception names, not a list that contains a function'],
     ['params', 'x', 'a list of parameter names, not "x"'],
     ['args', {}, 'a zod object (3.24 or later) or any other Standard Schema, not an object'],
     ['expires', new Date(Number.NaN), 'a number of seconds or a Date, not an invalid Date'],
