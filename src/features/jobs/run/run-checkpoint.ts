@@ -271,6 +271,8 @@ export class RunCheckpoint extends Checkpoint {
     const { guard, progress } = this.#ports;
     this.isCleared = false;
     this.#text = text;
-    await guard(async () => void (await progress.write(text)));
+    await guard(async () => {
+      await progress.write(text);
+    });
   }
 }

@@ -53,7 +53,7 @@ export class RunStop {
     if (isPause(interruption)) return interruption;
     const signal = this.#signal;
     if (!signal.aborted || revokedBy(signal) !== undefined) return undefined;
-    return this.#isThrown || this.#ports.isSignalRead() ? signal.reason : undefined;
+    return this.#isThrown || this.#ports.isSignalRead() ? (signal.reason as unknown) : undefined;
   }
 
   /** True if the handler's position was not kept, because it may be ahead of the work. */

@@ -25,7 +25,8 @@ async function play(stop: 'limit' | 'pause', actions: Action[]) {
   const run = newJob();
   const ending = await run(async (task, abort) => {
     await save(1)(task);
-    await (stop === 'limit' ? abort(new SoftTimeLimitExceeded()) : askToPause(task));
+    if (stop === 'limit') abort(new SoftTimeLimitExceeded());
+    else await askToPause(task);
     for (const action of actions) await action(task);
     return 'success';
   }).catch((error: unknown) =>
