@@ -16,8 +16,18 @@ export function noteUntyped(container: unknown): void {
 
 /** Returns the value with each UUID, date and time as its string. Parts without one are not copied. */
 export function asText<Value>(value: Value): Value {
-  if (!hasMetTextTypes() || untyped.has(value as object)) return value;
+  if (!mayHaveTextType(value)) return value;
   return mapLeaves(value, (leaf) => (isTextType(leaf) ? String(leaf) : leaf)) as Value;
+}
+
+/** A quick search that copies nothing. It gives up below a few levels, and so also in a cycle. */
+export function mayHaveTextType(value: unknown, levels = 6): boolean {
+  if (typeof value !== 'object' || value === null || !hasMetTextTypes() || untyped.has(value)) return false;
+  if (levels === 0) return true;
+  if (Array.isArray(value)) return value.some((item) => mayHaveTextType(item, levels - 1));
+  if (!isPlainObject(value)) return isTextType(value) || types.isMap(value) || types.isSet(value);
+  for (const key in value) if (mayHaveTextType(value[key], levels - 1)) return true;
+  return false;
 }
 
 /** Undoes `asText` for the strings that `source` has with a type. That suits a key, but is too rough for a message. */

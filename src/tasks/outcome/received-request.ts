@@ -1,13 +1,14 @@
 /** Gives user code a request with strings for UUIDs, dates and times. `forwarded` returns a field with its types. */
 import { isForwarder, received } from '../../protocol/forwarding.ts';
-import { hasMetTextTypes } from '../../protocol/values/typed-values.ts';
+import { mayHaveTextType } from '../../protocol/values/as-text.ts';
 import { MAP_TASKS } from '../map-slices.ts';
 import type { TaskRequest } from './request.ts';
 
-/** Converts a request in place. Returns false if it has not looked at it. */
+/** Converts a request in place. Returns false if it has left it alone. */
 export function receiveRequest(request: TaskRequest): boolean {
+  if (!mayHaveTextType(request)) return false;
   // These tasks only pass their arguments on.
-  if (!hasMetTextTypes() || isForwarder(request.task) || MAP_TASKS.has(request.task)) return false;
+  if (isForwarder(request.task) || MAP_TASKS.has(request.task)) return false;
   const { args, kwargs, headers, stamps, properties, chord, chain, callbacks, errbacks } = request;
   Object.assign(request, {
     args: received(args),

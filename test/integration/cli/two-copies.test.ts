@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { cpSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Celeriac, Decimal } from '../../../src/index.ts';
+import { Celeriac, Decimal, pythonDate } from '../../../src/index.ts';
 import { message } from '../../support/bad-messages.ts';
 import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../../support/processes.ts';
@@ -89,6 +89,9 @@ describe.each(['async', 'prefork'])('with two copies in pool %s', (pool) => {
     ['autoretryFor matches the name of app.errorClass', 'autoretry', [], 1],
     ['instanceof recognizes the context and its checkpoint', 'classes', [], [true, true]],
     ['instanceof recognizes a typed argument', 'decimal', [new Decimal('1.10')], '1.10'],
+    ['a date arrives as a string', 'type_of', [pythonDate('2026-01-02')], 'string'],
+    ['run() gives a date as a string', 'run_with_date', [], 'string'],
+    ['a result that becomes {} is passed on', 'pass_response', [], 'object'],
     ['instanceof recognizes the soft time limit', 'soft_limit', [], true],
     ['a finished step is skipped in a retry', 'steps', [], 1],
     ['a list collects its results', 'list', [], [2, 4]],

@@ -137,8 +137,7 @@ test('in signals, routers, errbacks, stamps and commands, while the message keep
   const { body } = JSON.parse(String(await app.broker.command('LINDEX', 'celery', 0))) as { body: string };
   expect(atob(body)).toContain(dumps(TYPED));
   await start();
-  const [reply = {}] =
-    (await app.control.broadcast('look', { value: TYPED }, { reply: true, limit: 1, timeout: 60 })) ?? [];
+  const [reply = {}] = await app.control.broadcast('look', { value: TYPED }, { reply: true, limit: 1, timeout: 60 });
   seen['reply'] = Object.values(reply)[0];
   await until('the errback has run', () => 'errback' in seen);
   const names = ['router', 'publish', 'received', 'prerun', 'stamp', 'errback', 'command', 'reply'];

@@ -112,7 +112,8 @@ until(lambda: not ask('query_task', ids=ids[2]))`);
 describe('events and results', () => {
   test.each([
     `'t.echo', 1, "é'", eta=datetime.datetime(2020, 1, 1), expires='2099-01-01T00:00:00Z'`,
-    `'t.one', [UUID(int=5), datetime.date(2030, 1, 1), decimal.Decimal('1.50'), b'ab', 1.5, {'k': 'x' * 2000}]`,
+    `'t.one', [decimal.Decimal('1.50'), b'ab', 1.5, {'k': 'x' * 2000}]`,
+    `'t.one', 1, UUID(int=5), datetime.date(2030, 1, 1)`,
     `'t.none', shadow='other', headers={'x': 1}, priority='3'`,
     `'t.spawn_result', kwargs={'sig': app.signature('t.one', task_id='sent')}`,
     `'t.spawn_result', kwargs={'sig': group([app.signature('t.one', task_id=each) for each in 'ab'], task_id='g')}`,
