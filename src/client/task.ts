@@ -12,7 +12,7 @@ import type { Chunks, ItemMap } from '../canvas/maps.ts';
 import type { TaskSignature } from '../canvas/signature.ts';
 import type { Config } from '../config/config.ts';
 import { argsWithDefaults, withDefaults } from '../tasks/arguments/defaults.ts';
-import { withInputAsKeywords } from '../tasks/arguments/input-keywords.ts';
+import { withInputAsKeywords } from '../tasks/input-keywords.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { rejectUnknownOptions } from '../tasks/options/send-options.ts';
 import { createContext, findCurrentTask, type TaskRuntime } from '../tasks/context/context.ts';
@@ -27,7 +27,7 @@ import { isPlainObject } from '../util/values/objects.ts';
 import { lostNamesHint } from '../tasks/arguments/argument-key.ts';
 import { replaceMessage } from '../util/values/replace-message.ts';
 import { currentHeaders, withPassedHeaders } from '../tasks/context/passed-headers.ts';
-import { encodeArguments } from '../tasks/arguments/encode-arguments.ts';
+import { encodeArguments } from '../tasks/encode-arguments.ts';
 import { orRejection } from '../util/async/observed.ts';
 import { asText } from '../protocol/values/as-text.ts';
 

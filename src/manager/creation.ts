@@ -19,7 +19,7 @@ import type { JobReader } from './reader.ts';
 import { optionsOfTask, shownArguments } from '../features/jobs/store/resumes/send-again.ts';
 import { checkArguments, messageOf } from './sending.ts';
 import { hasUndefined, withDefaults } from '../tasks/arguments/defaults.ts';
-import { withInputAsKeywords } from '../tasks/arguments/input-keywords.ts';
+import { withInputAsKeywords } from '../tasks/input-keywords.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
 

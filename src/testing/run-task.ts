@@ -32,8 +32,8 @@ import { STANDARD_KEYS } from '../features/jobs/store/format/keys.ts';
 import { VersionedProgress } from '../features/jobs/run/journal/versioned-progress.ts';
 import { count, describe } from '../tasks/options/row.ts';
 import { withDefaults } from '../tasks/arguments/defaults.ts';
-import { withInputAsKeywords } from '../tasks/arguments/input-keywords.ts';
 import { Interruptions } from './interruptions.ts';
+import { withInputAsKeywords } from '../tasks/input-keywords.ts';
 import { receivedArguments } from './received-arguments.ts';
 import { asWritten } from './record-calls.ts';
 

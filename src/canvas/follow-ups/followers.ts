@@ -7,7 +7,7 @@ import type { CanvasApp } from '../canvas-app.ts';
 import { Group } from '../group.ts';
 import { asSignature, type Signature } from '../signature.ts';
 import { forwarded } from '../../protocol/forwarding.ts';
-import { notePassedResult } from '../../tasks/arguments/encode-arguments.ts';
+import { notePassedResult } from '../../tasks/encode-arguments.ts';
 
 /** The signatures to send after a task succeeds, taken from its message or eager call. */
 export interface Followers {

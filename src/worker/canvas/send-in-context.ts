@@ -6,7 +6,7 @@ import type { ResultTuple } from '../../protocol/result-meta.ts';
 import { runAsCurrent, createContext, type TaskContext, type TaskRuntime } from '../../tasks/context/context.ts';
 import { inTrace, isInstrumented } from '../../tasks/tracing/instruments.ts';
 import type { Request } from '../request/request.ts';
-import { receiveRequest } from '../../tasks/outcome/received-request.ts';
+import { receiveRequest } from '../../tasks/received-request.ts';
 
 /** @param children - the tasks that this task has sent so far. */
 export async function runInTaskContext<T>(

@@ -83,7 +83,7 @@ test('in steps, calls, values, checkpoints, lists and cursors, and in what the j
   const cursors: unknown[] = [];
   const job = app.task('job', { bind: true }, async (task, _order: unknown) => {
     const found = [await task.step('step', () => TYPED), await task.call('call', child.s())];
-    found.push((await task.waitFor('value')) as typeof TYPED);
+    found.push(await task.waitFor<typeof TYPED>('value'));
     if (task.request.retries === 0) await task.checkpoint.save(TYPED);
     runs.push([...found, await task.checkpoint.load()]);
     if (task.request.retries === 0) throw task.retry({ countdown: 0 });
@@ -95,7 +95,7 @@ test('in steps, calls, values, checkpoints, lists and cursors, and in what the j
       cursors.push(after);
       return ['2026-01-02', '2026-01-03'].filter((day) => day > String(after));
     };
-    await task.processWithCursor({ start: '' as unknown, read, cursorOf: pythonDate }, (day) => {
+    await task.processWithCursor({ start: '', read, cursorOf: pythonDate }, (day) => {
       if (day === '2026-01-03' && task.request.retries === 0) throw task.retry({ countdown: 0 });
     });
     runs.push([...results, state]);

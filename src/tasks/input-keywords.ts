@@ -1,9 +1,9 @@
 /** Turns `args: [input]` of a task with a schema into keywords, so that a worker need not decide what the object is. */
-import { isPlainObject } from '../../util/values/objects.ts';
-import type { TaskDefinition } from '../task.ts';
-import type { Args, Kwargs } from './binding.ts';
-import { orderedNames } from './parameters.ts';
-import { loneObject } from './schema.ts';
+import { isPlainObject } from '../util/values/objects.ts';
+import type { TaskDefinition } from './task.ts';
+import type { Args, Kwargs } from './arguments/binding.ts';
+import { orderedNames } from './arguments/parameters.ts';
+import { loneObject } from './arguments/schema.ts';
 
 interface Call {
   readonly args?: Args | null | undefined;

@@ -1,8 +1,8 @@
 /** Gives user code a request with strings for UUIDs, dates and times. `forwarded` returns a field with its types. */
-import { isForwarder, received } from '../../protocol/forwarding.ts';
-import { mayHaveTextType } from '../../protocol/values/as-text.ts';
-import { MAP_TASKS } from '../map-slices.ts';
-import type { TaskRequest } from './request.ts';
+import { isForwarder, received } from '../protocol/forwarding.ts';
+import { mayHaveTextType } from '../protocol/values/as-text.ts';
+import { MAP_TASKS } from './map-slices.ts';
+import type { TaskRequest } from './outcome/request.ts';
 
 /** Converts a request in place. Returns false if it has left it alone. */
 export function receiveRequest(request: TaskRequest): boolean {

@@ -1,8 +1,8 @@
 /** Refuses a call with an argument that would arrive as `{}`, such as a `FormData`. */
-import { warnIfEmptied } from '../../protocol/values/emptied.ts';
-import { refuseEmptied } from '../../protocol/values/encodable.ts';
-import { globalSingleton } from '../../util/values/global-singleton.ts';
-import { findCurrentTask } from '../context/context.ts';
+import { warnIfEmptied } from '../protocol/values/emptied.ts';
+import { refuseEmptied } from '../protocol/values/encodable.ts';
+import { globalSingleton } from '../util/values/global-singleton.ts';
+import { findCurrentTask } from './context/context.ts';
 
 const passingResult = globalSingleton('passingResult', () => new WeakSet<object>());
 
