@@ -135,7 +135,7 @@ import { app } from '../tasks.js';
 
 const inProject = (name: string) => new URL('../' + name, import.meta.url);
 
-app.task('shop.import_rows', { bind: true, job: true }, async (task, total: number) => {
+export const importRows = app.task('shop.import_rows', { bind: true, job: true }, async (task, total: number) => {
   await task.step('import', () =>
     task.processWithCheckpoints([...Array(total).keys()], async (row) => {
       try {
