@@ -40,6 +40,7 @@ export const KEY_VALUE_METHODS = [
   'get',
   'set',
   'progress',
+  'isShared',
   'getFields',
   'delete',
   'getMany',
@@ -61,6 +62,7 @@ export function keyValueOf(call: (method: KeyValueMethod, args: unknown[]) => Pr
 /** Calls a method of a store by its name. */
 export function callKeyValue(store: KeyValue, method: KeyValueMethod, args: readonly unknown[]): Promise<unknown> {
   if (method === 'progress' && store.progress === undefined) return Promise.reject(noStore());
+  if (method === 'isShared' && store.isShared === undefined) return Promise.resolve(false);
   return (store as unknown as Methods)[method](...args);
 }
 

@@ -63,6 +63,8 @@ export interface StoredProgress {
 export interface ProgressValues {
   /** Applies one action atomically. It is missing if there is no result backend. @internal */
   progress?(address: ProgressAddress, action: ProgressAction): Promise<StoredProgress>;
+  /** Resolves to true if an app with another `global_keyprefix` would find the same keys. @internal */
+  isShared?(): Promise<boolean>;
 }
 
 /** @throws BackendError if there is no result backend. */

@@ -19,11 +19,10 @@ import { readCheckpoint, savedAtOf } from '../features/jobs/store/format/checkpo
 import { lastSuccessor } from '../features/jobs/store/resumes/current-job.ts';
 import { CANCELLED, closeJob } from '../features/jobs/store/lifecycle/ending.ts';
 import { jobsRedis } from '../features/jobs/store/access/jobs-redis.ts';
-import { jobKeysAt } from '../features/jobs/store/format/keys.ts';
 import { forgetJob } from '../features/jobs/store/lifecycle/forget.ts';
 import { FINAL_STATUSES, PAUSED, readStatus } from '../features/jobs/store/format/status.ts';
 import { canvasWarnings } from '../features/jobs/store/resumes/succession.ts';
-import { JobStore, nowIso, type StoredJob } from '../features/jobs/store/access/store.ts';
+import { nowIso, type JobStore, type StoredJob } from '../features/jobs/store/access/store.ts';
 import { serveUnattended } from '../features/jobs/upkeep/unattended.ts';
 import { Upkeep } from '../features/jobs/upkeep/upkeep.ts';
 import { loadsAsText } from '../protocol/serializers/json.ts';
@@ -48,9 +47,9 @@ import { withTimeout } from '../util/async/with-timeout.ts';
 import { errorMessage } from '../util/values/error-message.ts';
 import { sendValue, type SentValue } from '../features/jobs/store/lifecycle/job-values.ts';
 import { wakeJob } from '../features/jobs/store/format/job-waiting.ts';
-import { suspendedMessagesOf } from '../features/jobs/store/access/open-store.ts';
 import { snapshot } from '../protocol/snapshot.ts';
 import { asText } from '../protocol/values/as-text.ts';
+import { requireJobStore, suspendedMessagesOf } from '../features/jobs/store/access/open-store.ts';
 
 export type { CreateJobOptions };
 
@@ -462,11 +461,8 @@ export class JobManager {
   async #openNow(): Promise<Components> {
     const { app } = this;
     const backend = await app.backend();
-    const redis = jobsRedis(backend);
     const { keys } = brokerSettings(app.config, 'write');
-    const store = new JobStore(redis, await jobKeysAt(redis, app.config), (ids, options) =>
-      app.control.revoke(ids, options),
-    );
+    const store = await requireJobStore(app);
     const reader = new JobReader({
       store,
       backend,

@@ -25,6 +25,10 @@ export class RedisKeyValue implements KeyValue {
     return (this.#withoutRetries ??= new RedisKeyValue(this.#redis, { ...this.#retryContext, retry: NO_RETRIES }));
   }
 
+  isShared(): Promise<boolean> {
+    return this.#run('the kind of server not read', async () => (this.#redis.clusterPrefix ?? '') === '');
+  }
+
   async get(key: string): Promise<string | null> {
     return (await this.#run(`${key} not read`, (fullKey) => this.#redis.command('GET', fullKey(key)))) as string | null;
   }

@@ -65,7 +65,7 @@ export interface Finding {
     | 'broker' | 'redis' | 'results' | 'table' | 'store' | 'connection' | 'variable' | 'health'
     | 'unconfigured' | 'queue' | 'pickle' | 'decorator' | 'attribute' | 'model' | 'ignored'
     | 'tenant' | 'scope' | 'passed' | 'sender' | 'untranslated' | 'route' | 'caller' | 'django' | 'unregistered'
-    | 'version' | 'uncallable' | 'tls' | 'cache' | 'commit';
+    | 'version' | 'uncallable' | 'tls' | 'cache' | 'commit' | 'prefix';
   readonly subject: string;
   readonly details: readonly string[];
   /** Set if this finding keeps a worker from working, although others of its kind are only notes. */

@@ -1,9 +1,14 @@
 /** Settings for jobs, checkpoints and job logs. */
 
-import { count, text } from '../kinds.ts';
+import { count, nullable, text } from '../kinds.ts';
 import { SECONDS, row } from '../row.ts';
 
 export const JOBS = {
+  celeriac_job_prefix: row(
+    nullable(text),
+    null,
+    'Prefix of all keys of jobs, steps and checkpoints. With a global_keyprefix, outside a cluster, it is required (run/redis.md). It may be empty, also as a variable.',
+  ),
   celeriac_job_meta_prefix: row(text, 'job:meta:', 'Key prefix for job metadata.'),
   celeriac_job_meta_expires: row(
     count(1),

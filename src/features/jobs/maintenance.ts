@@ -4,11 +4,10 @@
  */
 import type { FeatureApp } from '../../client/feature.ts';
 import { forgetOldJobs } from './store/lifecycle/forget.ts';
-import { jobsRedis } from './store/access/jobs-redis.ts';
-import { jobKeysAt } from './store/format/keys.ts';
+import { requireJobStore } from './store/access/open-store.ts';
 import { pruneIndex } from './store/lifecycle/pruning.ts';
 import { FINAL_STATUSES, readStatus, type JobStatus } from './store/format/status.ts';
-import { JobStore, nowIso } from './store/access/store.ts';
+import { nowIso } from './store/access/store.ts';
 
 const DAY_MS = 86_400_000;
 /** Smaller than the managers' page, whose check of 1,500 keys can block a busy Redis for more than 20 ms. */
@@ -29,8 +28,7 @@ export async function cleanupCompletedJobs(
     throw new TypeError(`statuses must be one or more of ${[...FINAL_STATUSES].join(', ')}`);
   }
   const backend = await app.backend();
-  const redis = jobsRedis(backend);
-  const store = new JobStore(redis, await jobKeysAt(redis, app.config));
+  const store = await requireJobStore(app);
   const cleaned = await forgetOldJobs(store, backend, { statuses: wanted, endedBeforeMs: Date.now() - days * DAY_MS });
   await pruneIndex(store, backend, undefined, PRUNING_PAGE);
   return { cleaned };

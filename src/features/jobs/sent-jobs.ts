@@ -15,9 +15,9 @@ import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { withTimeout } from '../../util/async/with-timeout.ts';
 import { jobsRedis } from './store/access/jobs-redis.ts';
-import { jobKeysAt } from './store/format/keys.ts';
+import { requireJobStore } from './store/access/open-store.ts';
 import { recordOf, type MessageOrigin } from './store/format/record.ts';
-import { JobStore } from './store/access/store.ts';
+import type { JobStore } from './store/access/store.ts';
 
 /** The longest time that a send waits for the result backend. */
 const MAX_WAIT_MS = 3000;
@@ -37,7 +37,7 @@ export function sentJobRegistrar(app: FeatureApp): (envelope: Envelope) => Promi
 
   const openStore = async (): Promise<JobStore> => {
     const redis = jobsRedis(await app.backend());
-    const opening = stores.get(redis) ?? jobKeysAt(redis, app.config).then((keys) => new JobStore(redis, keys));
+    const opening = stores.get(redis) ?? requireJobStore(app);
     stores.set(redis, opening);
     opening.catch(() => stores.delete(redis));
     return opening;

@@ -53,49 +53,53 @@ describe.each([
   });
 });
 
-test('the documented ACL rule for jobs is enough to create a job over HTTP and run it', async () => {
-  const page = readFileSync(new URL('../../../docs/reference/redis-keys.md', import.meta.url), 'utf8');
-  const forJobs = /Jobs need `([^`]+)`/.exec(page.replaceAll('\n', ' '))?.[1] ?? '';
-  const forHistory = /history needs `([^`]+)`/.exec(page.replaceAll('\n', ' '))?.[1]?.replaceAll('/0.', '/2.') ?? '';
-  const prefix = 'shop:';
-  const rule = `${aclRule(new BrokerKeys({ globalKeyprefix: prefix }))} ${forJobs} ${forHistory}`.split(' ');
-  await admin.command('ACL', 'SETUSER', 'jobs', 'reset', 'on', '>secret', ...rule);
-  const url = `redis://jobs:secret@127.0.0.1:${server.port}/2`;
-  const settings = {
-    broker_transport_options: { global_keyprefix: prefix },
-    result_backend_transport_options: { global_keyprefix: prefix },
-  };
-  const lines: string[] = [];
-  const app = autoClose(
-    new Celeriac('jobs', {
-      ...settings,
-      broker_url: url,
-      result_backend: url,
-      celeriac_manager_api_keys: { key: { key: 'a-key-of-16-chars', role: 'admin' } },
-    }),
-  );
-  app.configure({ logger: keepingLogger(lines) });
-  const worker = await startWorker({ broker: url }, { settings });
-  const manager = autoClose(await serve(new JobManager(app), { port: 0 }));
-  const ask = async (path: string, init: RequestInit = {}): Promise<{ status: number; body: Answer }> => {
-    const headers = {
-      'X-API-Key': 'a-key-of-16-chars',
-      'Content-Type': 'application/json',
-      'Idempotency-Key': 'one',
+test.each(['', 'shop:'])(
+  'the documented ACL rule is enough to create a job with the prefix %j over HTTP and run it',
+  async (jobPrefix) => {
+    const page = readFileSync(new URL('../../../docs/reference/redis-keys.md', import.meta.url), 'utf8');
+    const forJobs = jobPrefix === '' ? (/Jobs without a prefix need `([^`]+)`/.exec(page)?.[1] ?? '') : '';
+    const forHistory = /history needs `([^`]+)`/.exec(page.replaceAll('\n', ' '))?.[1]?.replaceAll('/0.', '/2.') ?? '';
+    const prefix = 'shop:';
+    const rule = `${aclRule(new BrokerKeys({ globalKeyprefix: prefix }))} ${forJobs} ${forHistory}`.split(/ +/u);
+    await admin.command('ACL', 'SETUSER', 'jobs', 'reset', 'on', '>secret', ...rule);
+    const url = `redis://jobs:secret@127.0.0.1:${server.port}/2`;
+    const settings = {
+      broker_transport_options: { global_keyprefix: prefix },
+      result_backend_transport_options: { global_keyprefix: prefix },
+      celeriac_job_prefix: jobPrefix,
     };
-    const response = await fetch(`${manager.url}/api/v1/jobs${path}`, { ...init, headers });
-    return { status: response.status, body: (await response.json()) as Answer };
-  };
-  const create = { method: 'POST', body: JSON.stringify({ task_name: 'tasks.add', args: [2, 3] }) };
-  const first = await ask('', create);
-  const { job_id: id } = first.body;
-  expect([first.status, typeof id, (await ask('', create)).body.job_id]).toEqual([201, 'string', id]);
-  await until('it is done', async () => (await ask(`/${id}/status`)).body.status === 'completed');
-  await manager.stop();
-  await app.close();
-  expect(await worker.stop()).toBe(0);
-  expect(`${worker.output()}${lines.join('\n')}`).not.toMatch(/NOPERM|permission/);
-});
+    const lines: string[] = [];
+    const app = autoClose(
+      new Celeriac('jobs', {
+        ...settings,
+        broker_url: url,
+        result_backend: url,
+        celeriac_manager_api_keys: { key: { key: 'a-key-of-16-chars', role: 'admin' } },
+      }),
+    );
+    app.configure({ logger: keepingLogger(lines) });
+    const worker = await startWorker({ broker: url }, { settings });
+    const manager = autoClose(await serve(new JobManager(app), { port: 0 }));
+    const ask = async (path: string, init: RequestInit = {}): Promise<{ status: number; body: Answer }> => {
+      const headers = {
+        'X-API-Key': 'a-key-of-16-chars',
+        'Content-Type': 'application/json',
+        'Idempotency-Key': 'one',
+      };
+      const response = await fetch(`${manager.url}/api/v1/jobs${path}`, { ...init, headers });
+      return { status: response.status, body: (await response.json()) as Answer };
+    };
+    const create = { method: 'POST', body: JSON.stringify({ task_name: 'tasks.add', args: [2, 3] }) };
+    const first = await ask('', create);
+    const { job_id: id } = first.body;
+    expect([first.status, typeof id, (await ask('', create)).body.job_id]).toEqual([201, 'string', id]);
+    await until('it is done', async () => (await ask(`/${id}/status`)).body.status === 'completed');
+    await manager.stop();
+    await app.close();
+    expect(await worker.stop()).toBe(0);
+    expect(`${worker.output()}${lines.join('\n')}`).not.toMatch(/NOPERM|permission/);
+  },
+);
 
 test('a plain task uses its checkpoint without access to the keys of jobs', async () => {
   const prefix = { global_keyprefix: 'shop:' };
@@ -104,6 +108,7 @@ test('a plain task uses its checkpoint without access to the keys of jobs', asyn
   const { app, start } = openShop(`redis://plain:secret@127.0.0.1:${server.port}/3`, {
     broker_transport_options: prefix,
     result_backend_transport_options: prefix,
+    celeriac_job_prefix: '',
   });
   const copy = app.task('copy', { bind: true }, async ({ checkpoint }) => {
     await checkpoint.save({ next: 1 });

@@ -16,6 +16,7 @@ test('a task resumes from a checkpoint saved by Python, and Python reads the che
       brokerUrl: url,
       resultBackend: url,
       resultBackendTransportOptions: { global_keyprefix: 'shop:' },
+      celeriacJobPrefix: '',
     }),
   );
   app.configure({ logger: keepingLogger() });

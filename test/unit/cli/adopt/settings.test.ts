@@ -4,6 +4,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { withExplicitTls } from '../../../../src/cli/adopt/explicit-tls.ts';
 import { AdoptedFolder } from '../../../../src/cli/adopt/folder.ts';
+import { withJobPrefix } from '../../../../src/cli/adopt/job-prefix.ts';
 import type { Finding, PythonTask } from '../../../../src/cli/adopt/python-app.ts';
 import { adopt, convertSettings } from '../../../../src/cli/adopt/settings.ts';
 import { parseTls } from '../../../../src/redis/address/tls.ts';
@@ -128,4 +129,21 @@ test('a null in an earlier settings.json stays, and its workers still check the 
   const earlier = { broker_use_ssl: { ssl_cert_reqs: null } };
   expect(withExplicitTls(adoptFrom('5.7.0', earlier), earlier).settings).toEqual(earlier);
   expect(parseTls(earlier.broker_use_ssl, 'broker_use_ssl', []).verify).toBe(true);
+});
+
+const PREFIXED = { result_backend_transport_options: { global_keyprefix: 'shop' } };
+const taking = (name: string) =>
+  ({ name: 'shop.rows', parameters: [{ name, kind: 'positional' }], options: {} }) as unknown as PythonTask;
+
+test.each([
+  ['no key prefix', {}, [], {}, undefined],
+  ['a prefix for its results', PREFIXED, [], {}, 'shop_'],
+  ['a prefix for its broker', { broker_transport_options: { global_keyprefix: 'shop:' } }, [], {}, 'shop:'],
+  ['a job manager', PREFIXED, [taking('resume_from')], {}, ''],
+  ['workers that have run without the setting', PREFIXED, [], PREFIXED, ''],
+  ['an earlier choice', PREFIXED, [taking('resume_from')], { celeriac_job_prefix: 'own:' }, 'own:'],
+])('an app with %s gets the prefix under which its jobs are', (_what, settings, tasks, earlier, prefix) => {
+  const written = withJobPrefix(adoptFrom('5.6.3', settings, tasks), earlier);
+  expect(written.settings['celeriac_job_prefix']).toBe(prefix);
+  expect(written.findings.some(({ kind }) => kind === 'prefix')).toBe(prefix !== undefined);
 });

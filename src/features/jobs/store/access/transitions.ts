@@ -132,8 +132,9 @@ export class JobTransitions {
       });
       if (typeof reply !== 'string') return reply;
       const started = { meta: change.text, legacyMeta: current.legacyMeta, startedAt, hasMessage: true };
-      const isBlank = reply === 'blank';
-      const result = isBlank ? 'started' : (reply as StartResult);
+      const result = reply === 'blank' ? 'started' : (reply as StartResult);
+      // The read of the journal refuses a missing prefix, which must happen before the first step has an effect.
+      const isBlank = reply === 'blank' && this.#keys.settings.offeredPrefix === undefined;
       return { value: { result, known: result === 'started' ? started : current, problems, isBlank } };
     });
   }

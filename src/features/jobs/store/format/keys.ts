@@ -1,7 +1,7 @@
 /**
- * The Redis keys of jobs. They are stored in the result backend's database. For compatibility with existing Python job
- * managers, they do not have the backend's key prefix, except on Redis Cluster. The first four keys are shared with
- * those managers: each side reads what the other writes.
+ * The Redis keys of jobs. They are stored in the result backend's database, with the prefix `celeriac_job_prefix`. They
+ * have the backend's key prefix only on Redis Cluster. The first four keys are shared with existing Python job managers:
+ * each side reads what the other writes.
  *
  *   job:meta:<id>        JSON description and timestamps of a job. Expires after 7 days, counted from its ETA if any.
  *   job_meta:<id>        The same, from older managers. Expires after 24 hours. celeriac only reads it.
@@ -19,8 +19,13 @@ import { brokerSettings, layoutOf } from '../../../../broker/base/settings.ts';
 import { isGiven, type Config } from '../../../../config/config.ts';
 import { inHashSlotOf } from '../../../../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisPort } from '../../../../redis/base/port.ts';
+import { globalPrefixOf } from './job-prefix.ts';
 
 export interface JobKeySettings {
+  /** Precedes all keys, also those with a prefix of their own. */
+  readonly prefix: string;
+  /** The app's `global_keyprefix`, if it has one and has not chosen a `prefix` (job-prefix.ts). */
+  readonly offeredPrefix?: string | undefined;
   readonly metaPrefix: string;
   readonly metaSeconds: number;
   readonly legacyMetaPrefix: string;
@@ -40,6 +45,7 @@ export interface JobKeySettings {
 const DAY = 86_400;
 
 const DEFAULTS: JobKeySettings = {
+  prefix: '',
   metaPrefix: 'job:meta:',
   metaSeconds: 7 * DAY,
   legacyMetaPrefix: 'job_meta:',
@@ -60,11 +66,9 @@ export class JobKeys {
 
   constructor(settings: Partial<JobKeySettings> = {}, clusterPrefix = '') {
     const given = { ...DEFAULTS, ...settings };
-    this.settings = {
-      ...given,
-      ...Object.fromEntries(PREFIXES.map((name) => [name, inHashSlotOf(clusterPrefix, given[name])])),
-    };
-    this.#ownPrefix = `${clusterPrefix}celeriac:`;
+    const full = (start: string): string => inHashSlotOf(clusterPrefix, given.prefix + start);
+    this.settings = { ...given, ...Object.fromEntries(PREFIXES.map((name) => [name, full(given[name])])) };
+    this.#ownPrefix = full('celeriac:');
   }
 
   meta(id: string): string {
@@ -162,8 +166,12 @@ export function ttlAfter(timeMs: number | null, seconds: number): number {
  */
 export function jobKeys(config: Config, clusterPrefix = ''): JobKeys {
   let layout: string | undefined;
+  const globalPrefix = globalPrefixOf(config.resultBackendTransportOptions, config.brokerTransportOptions);
+  const isUndecided = config.celeriacJobPrefix === null && globalPrefix !== '' && clusterPrefix === '';
   return new JobKeys(
     {
+      prefix: config.celeriacJobPrefix ?? '',
+      offeredPrefix: isUndecided ? globalPrefix : undefined,
       metaPrefix: config.celeriacJobMetaPrefix,
       metaSeconds: config.celeriacJobMetaExpires,
       legacyMetaPrefix: config.celeriacJobLegacyMetaPrefix,

@@ -6,6 +6,7 @@ import {
   type ProgressValues,
   type StoredProgress,
 } from '../../../../backend/progress.ts';
+import { requireJobPrefix } from '../format/job-prefix.ts';
 import { NOTE_PREFIXES, OF_RUN, STEP_COUNT, VERSION_FIELD } from '../format/journal-fields.ts';
 import { ttlAfter, type JobKeys } from '../format/keys.ts';
 
@@ -129,9 +130,11 @@ export class Progress {
   }
 
   async #locate(apply: (location: Location) => Promise<StoredProgress>): Promise<StoredProgress> {
-    const { id, keys, values, call } = this.#ports;
+    const { id, keys, values, call, isRun = false } = this.#ports;
+    const { offeredPrefix } = keys.settings;
     this.#locating += 1;
     try {
+      if (isRun && offeredPrefix !== undefined) await requireJobPrefix(offeredPrefix, await values());
       this.#location = {
         key: keys.checkpoint(id),
         hash: keys.results(id),
