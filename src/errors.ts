@@ -265,10 +265,21 @@ export class JobNotFoundError extends CeleriacError {
 export class JobConflictError extends CeleriacError {
   /** The job's current status. */
   readonly status: string;
-  constructor(message: string, status: string) {
+  /** The steps that a refused resume would repeat. It goes ahead once its option `repeat` names them all. */
+  readonly handledSteps: readonly HandledStep[];
+  constructor(message: string, status: string, handledSteps: readonly HandledStep[] = []) {
     super('CELERIAC_JOB_CONFLICT', message);
     this.status = status;
+    this.handledSteps = handledSteps;
   }
+}
+
+/** A failed step from which its job has moved on, for example to a refund. */
+export interface HandledStep {
+  /** The name of the failed step, which a resume would run again. */
+  readonly step: string;
+  /** The name of a step that started after the failure. */
+  readonly followedBy: string;
 }
 
 /** The job manager received invalid input. */

@@ -77,12 +77,13 @@ export {
   UnauthenticatedError,
   ValidationError,
   WorkerShutdownError,
+  type HandledStep,
 } from './errors.ts';
 export type { ExchangeOptions, ExchangeType, QueueOptions } from './config/entries.ts';
 export { createLogger, type Logger, type LogFields, type LogOptions } from './log.ts';
 export type { Job, JobError, JobProgress } from './manager/job.ts';
 export type { JobPage, JobQuery } from './manager/list.ts';
-export { JobManager, type CreateJobOptions, type JobLogLine } from './manager/manager.ts';
+export { JobManager, type CreateJobOptions, type JobLogLine, type ResumeJobOptions } from './manager/manager.ts';
 export type { JobStatus } from './features/jobs/store/format/status.ts';
 export { PythonError, TaskError, type WireException } from './protocol/exceptions.ts';
 export { loadPickle, type LoadPickleOptions } from './protocol/pickle/read.ts';

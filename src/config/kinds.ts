@@ -200,6 +200,18 @@ export const dict: Kind<Options> = {
   fromText: parsed,
 };
 
+/** A dict whose values are all of one type. */
+export function dictOf<T>(kind: Kind<T>): Kind<Readonly<Record<string, T>>> {
+  return {
+    check: (value) =>
+      isPlainObject(value) && Object.values(value).every((item) => kind.check(item) === item)
+        ? (value as Record<string, T>)
+        : undefined,
+    expected: `a dict whose values are ${kind.expected} (in an environment variable: JSON)`,
+    fromText: parsed,
+  };
+}
+
 /** A boolean or a dict of ssl_* options, for `broker_use_ssl` and similar settings. */
 export const ssl: Kind<boolean | Options> = {
   check: (value) => flag.check(value) ?? dict.check(value),

@@ -12,12 +12,20 @@ const RETRY_MS = 2000;
 /** The pause after a response is at least this multiple of its duration, so that a costly route is polled less often. */
 const MIN_PAUSE_FACTOR = 3;
 
+interface HandledStep {
+  readonly step: string;
+  readonly followed_by: string;
+}
+
 export class ApiError extends Error {
   /** HTTP status code, or 0 if the manager did not respond. */
   readonly status: number;
+  /** The steps that a refused resume would repeat. */
+  readonly handledSteps: readonly HandledStep[];
 
-  constructor(status: number, message: string) {
+  constructor(status: number, message: string, handledSteps: readonly HandledStep[] = []) {
     super(message);
+    this.handledSteps = handledSteps;
     this.status = status;
   }
 
@@ -79,8 +87,14 @@ async function request<T>(method: string, route: string, body?: string, signal?:
     outage.set('manager');
     throw new ApiError(0, 'The manager is not responding.');
   }
-  const { detail, title } = payload as { detail?: string; title?: string };
-  const error = response.ok ? null : new ApiError(response.status, detail ?? title ?? `Error ${response.status}`);
+  const { detail, title, handled_steps } = payload as {
+    detail?: string;
+    title?: string;
+    handled_steps?: HandledStep[];
+  };
+  const error = response.ok
+    ? null
+    : new ApiError(response.status, detail ?? title ?? `Error ${response.status}`, handled_steps);
   if (route !== 'me' || outage.value === 'manager') outage.set(error?.isOutage ? 'redis' : null);
   if (error !== null) throw error;
   return payload as T;

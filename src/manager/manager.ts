@@ -8,13 +8,13 @@
  */
 // oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { randomUUID } from 'node:crypto';
-import { checkOptions } from '../canvas/call-checks.ts';
+import { checkNames, checkOptions } from '../canvas/call-checks.ts';
 import type { Backend } from '../backend/backend.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
 import type { Celeriac } from '../app/app.ts';
 import type { ApplyOptions, Task } from '../client/task.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
-import { JobConflictError, JobNotFoundError } from '../errors.ts';
+import { InputError, JobConflictError, JobNotFoundError } from '../errors.ts';
 import { readCheckpoint, savedAtOf } from '../features/jobs/store/format/checkpoint-format.ts';
 import { lastSuccessor } from '../features/jobs/store/resumes/current-job.ts';
 import { CANCELLED, closeJob } from '../features/jobs/store/lifecycle/ending.ts';
@@ -57,6 +57,12 @@ export type { CreateJobOptions };
 export interface JobLogOptions {
   /** Number of lines to return from the end of the log. @defaultValue 100 */
   readonly tail?: number;
+}
+
+/** Options of `resumeJob`. */
+export interface ResumeJobOptions {
+  /** The names of the failed steps that may run again although another step has started after their failure. */
+  readonly repeat?: readonly string[] | undefined;
 }
 
 /** The data that a job saved so that it can be resumed. */
@@ -210,10 +216,14 @@ export class JobManager {
    * the job has not stopped yet and its pause can be withdrawn, it carries on, and its own id is returned.
    *
    * @throws JobNotFoundError if the job does not exist.
-   * @throws JobConflictError if the job cannot be resumed.
+   * @throws JobConflictError if the job cannot be resumed, or if `repeat` lacks one of the error's `handledSteps`.
    */
-  async resumeJob(id: string): Promise<string> {
-    return this.#change(`resume job ${id}`, () => this.#runAgain('resume', id));
+  async resumeJob(id: string, options?: ResumeJobOptions): Promise<string> {
+    checkNames('resumeJob', arguments, ['repeat'], 1);
+    const repeat: unknown = options?.repeat ?? [];
+    if (!Array.isArray(repeat) || !repeat.every((name) => typeof name === 'string'))
+      throw new InputError('repeat must be a list of the names of steps');
+    return this.#change(`resume job ${id}`, () => this.#runAgain('resume', id, repeat));
   }
 
   /**
@@ -230,9 +240,9 @@ export class JobManager {
     return this.#change(`restart job ${id}`, () => this.#runAgain('restart', id));
   }
 
-  async #runAgain(verb: 'resume' | 'restart', id: string): Promise<string> {
+  async #runAgain(verb: 'resume' | 'restart', id: string, repeat?: readonly string[]): Promise<string> {
     const { resumption, store } = await this.#open();
-    const newId = await resumption[verb](id);
+    const newId = await resumption[verb](id, repeat);
     // The new job is sent, so a failure to read the warnings must not fail the call.
     for (const warning of await canvasWarnings(store, id, newId).catch(() => [])) this.app.logger.warn(warning);
     return newId;

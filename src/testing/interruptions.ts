@@ -6,8 +6,8 @@ import { IllegalStateError } from '../errors.ts';
 import { checkpointOfRun } from '../features/jobs/store/format/checkpoint-format.ts';
 import { STANDARD_KEYS as keys } from '../features/jobs/store/format/keys.ts';
 import { Progress } from '../features/jobs/store/journal/call-progress.ts';
-import { withCheckpoint } from '../features/jobs/store/resumes/succession.ts';
-import { ORIGINAL_KEYWORD, resumedIds, RESUMES_HEADER } from '../protocol/job-message.ts';
+import { withCheckpoint, withOriginal } from '../features/jobs/store/resumes/resume-keywords.ts';
+import { resumedIds, RESUMES_HEADER } from '../protocol/job-message.ts';
 import { dumps } from '../protocol/serializers/json.ts';
 import type { TaskRequest } from '../tasks/outcome/request.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
@@ -79,7 +79,7 @@ export class Interruptions {
       ...paused,
       id,
       headers: { ...paused.headers, [RESUMES_HEADER]: [paused.id, ...resumedIds(paused.headers)] },
-      kwargs: withCheckpoint({ ...paused.kwargs, [ORIGINAL_KEYWORD]: paused.id }, data, parameters),
+      kwargs: withCheckpoint(withOriginal(paused.kwargs, paused.id, parameters), data, parameters),
     };
   }
 

@@ -1,6 +1,6 @@
 /** Finds the npm scripts and the Dockerfile of an adopted folder whose worker would never get a moved task. */
 import { isObjectNotArray } from '../../util/values/objects.ts';
-import { shellWord } from '../base/shell-word.ts';
+import { shellWord } from '../../util/values/shell-word.ts';
 import type { AdoptedFolder } from './folder.ts';
 import { isDeclared, queueNames, workerOptions } from './routes.ts';
 import type { Adoption } from './settings.ts';

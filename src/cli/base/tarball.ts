@@ -1,7 +1,7 @@
 /** Lets the Dockerfile of `celeriac init` build a project that installs celeriac from a tarball. This module does no I/O. */
 import { posix } from 'node:path';
 import type { PackageManager } from './package-manager.ts';
-import { shellWord } from './shell-word.ts';
+import { shellWord } from '../../util/values/shell-word.ts';
 
 /** Returns the path of celeriac's tarball among the `dependencies` of a project. Yarn and Bun write it without `file:`. */
 export function findTarball(dependencies: unknown): string | undefined {

@@ -57,6 +57,10 @@ addEventListener('hashchange', () => {
   confirmation.set(null);
 });
 
+interface Question extends Pick<Confirmation, 'text' | 'verb' | 'isDangerous'> {
+  readonly run: ActionProps['run'];
+}
+
 interface ActionProps {
   readonly label: string;
   /** Name of the action's target, such as a queue. Used in the dialog title and the button's `aria-label`. */
@@ -66,6 +70,8 @@ interface ActionProps {
   readonly run: (values: Values) => Promise<Outcome>;
   /** Text of the confirmation dialog. Set it for actions that cannot be undone. */
   readonly asks?: ComponentChildren;
+  /** For an action without `asks`. Returns a question if `run` was refused for lack of the user's consent. */
+  readonly asksAfter?: (error: unknown) => Question | undefined;
   readonly isDangerous?: boolean;
   /**
    * If true, the button is also shown to the `user` role, which can act on its own jobs. Otherwise only admins see it.
@@ -77,41 +83,42 @@ interface ActionProps {
 
 /** Renders a button that runs an action, or nothing if the current user's role does not allow the action. */
 export function Action(props: ActionProps) {
-  const { label, on, run, asks, isDangerous = false, isForUsers = false, children } = props;
+  const { label, on, run, asks, asksAfter, isDangerous = false, isForUsers = false, children } = props;
   const { role } = useContext(Caller);
   const onSuccess = useContext(OnSuccess);
   const isInMenu = useContext(IsInMenu);
   const [isBusy, setBusy] = useState(false);
   if (role !== 'admin' && !(isForUsers && role === 'user')) return null;
 
-  const perform = async (values: Values): Promise<void> => {
+  const perform = async (work: Question['run'], values: Values): Promise<void> => {
     setBusy(true);
     try {
-      const outcome = await run(values);
+      const outcome = await work(values);
       show({ isError: (outcome.refused?.length ?? 0) > 0, outcome });
       onSuccess?.();
     } finally {
       setBusy(false);
     }
   };
-  const click = (): void => {
-    if (isBusy) return;
+  const ask = (question: Question): void => {
     // The title of a table's bulk action counts the selected rows, which are on this page.
     const href = props.href ?? (onSuccess === null ? undefined : location.hash);
-    if (asks === undefined) perform({}).catch(showError);
-    else
-      confirmation.set({
-        title: (
-          <>
-            {label}: {href === undefined ? on : <a href={href}>{on}</a>}
-          </>
-        ),
-        text: asks,
-        verb: label,
-        isDangerous,
-        fields: children,
-        run: perform,
-      });
+    const title = (
+      <>
+        {label}: {href === undefined ? on : <a href={href}>{on}</a>}
+      </>
+    );
+    confirmation.set({ ...question, title, fields: children, run: (values) => perform(question.run, values) });
+  };
+  const askOrShow = (error: unknown): void => {
+    const question = asksAfter?.(error);
+    if (question === undefined) showError(error);
+    else ask(question);
+  };
+  const click = (): void => {
+    if (isBusy) return;
+    if (asks === undefined) perform(run, {}).catch(askOrShow);
+    else ask({ text: asks, verb: label, isDangerous, run });
   };
   return (
     <button

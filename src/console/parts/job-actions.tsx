@@ -1,6 +1,6 @@
 /** Buttons that pause, resume, restart or cancel jobs, or send a value to one. */
 import { useContext } from 'preact/hooks';
-import { path, post } from '../api.ts';
+import { ApiError, path, post } from '../api.ts';
 import type { ActionResult, Job } from '../documents.ts';
 import { link, route } from '../route.ts';
 import { Action, Caller, forEach } from './action.tsx';
@@ -19,21 +19,37 @@ export const canResume = ({ status, resumed_as, restarted_as }: Job): boolean =>
   status === 'paused' || (status === 'failed' && resumed_as === null && restarted_as === null);
 
 /** @param outcome - the notice for a single job, after the job's name */
-const runner = (jobs: readonly Job[], verb: string, done: string, outcome: string) => (): Promise<ActionResult> =>
-  forEach(
-    jobs,
-    async (job) => {
-      const id = job.job_id;
-      const { new_job_id: next, warnings = [] } = await post<Job>(path`jobs/${id}/${verb}`);
-      if (next !== undefined && route.value.id === id) location.hash = link('jobs', next);
-      return { message: [`The job ${labelOfJob(job)} ${outcome}`, ...warnings].join(' ') };
-    },
-    { noun: 'job', done, linkTo: () => link('jobs') },
-  );
+const runner =
+  (jobs: readonly Job[], verb: string, done: string, outcome: string, body?: object) => (): Promise<ActionResult> =>
+    forEach(
+      jobs,
+      async (job) => {
+        const id = job.job_id;
+        const { new_job_id: next, warnings = [] } = await post<Job>(path`jobs/${id}/${verb}`, body);
+        if (next !== undefined && route.value.id === id) location.hash = link('jobs', next);
+        return { message: [`The job ${labelOfJob(job)} ${outcome}`, ...warnings].join(' ') };
+      },
+      { noun: 'job', done, linkTo: () => link('jobs') },
+    );
 
 export function Resume({ jobs, on }: Props) {
-  const run = runner(jobs, 'resume', 'resumed', 'resumes from its checkpoint, and keeps its finished steps.');
-  return <Action on={on} isForUsers label="Resume" run={run} />;
+  const resume = (body?: object) =>
+    runner(jobs, 'resume', 'resumed', 'resumes from its checkpoint, and keeps its finished steps.', body);
+  // Of several jobs, the refused ones are only reported, because each needs an answer of its own.
+  const asksAfter = (error: unknown) => {
+    const steps = error instanceof ApiError ? error.handledSteps : [];
+    if (steps.length === 0) return undefined;
+    const facts = steps.map(
+      ({ step, followed_by }) => `Step "${followed_by}" started after step "${step}" had failed.`,
+    );
+    return {
+      text: `${facts.join(' ')} A resume runs a failed step again, and does not undo what the job has done about its failure.`,
+      verb: 'Repeat and resume',
+      isDangerous: true,
+      run: resume({ repeat: steps.map(({ step }) => step) }),
+    };
+  };
+  return <Action on={on} isForUsers label="Resume" run={resume()} asksAfter={asksAfter} />;
 }
 
 /** @param props.hasSavedNothing - true if the job is known to have neither steps nor a checkpoint */

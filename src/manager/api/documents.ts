@@ -182,6 +182,12 @@ export const ProblemDocument = z
     code: z.string().optional(),
     errors: z.array(z.object({ path: z.string(), message: z.string() })).optional(),
     job_status: z.string().optional(),
+    handled_steps: z
+      .array(z.object({ step: z.string(), followed_by: z.string() }))
+      .optional()
+      .describe(
+        'After a refused resume: each failed step that it would repeat, and a step that started after its failure',
+      ),
   })
   .meta({ id: 'Problem', description: 'RFC 9457' });
 

@@ -44,7 +44,7 @@ function requestOf({ method, path, access, input, docs = {} }: Operation): NonNu
   };
   if (input === undefined) return request;
   if (method !== 'post') return { ...request, query: input };
-  const required = Object.keys(input.shape).length > 0;
+  const required = !input.safeParse({}).success;
   return { ...request, body: { required, content: { 'application/json': { schema: input } } } };
 }
 

@@ -31,6 +31,8 @@ export interface Problem {
   readonly errors?: readonly { readonly path: string; readonly message: string }[];
   /** The job's current status, if that status does not allow the requested action. */
   readonly job_status?: string;
+  /** The steps that a refused resume would repeat. */
+  readonly handled_steps?: readonly { readonly step: string; readonly followed_by: string }[];
 }
 
 const TITLES: Readonly<Record<number, string>> = {
@@ -82,7 +84,9 @@ export interface ProblemOptions {
 /** Converts an error to a problem document. Returns null for an internal error that the client cannot act on. */
 export function problemOf(error: unknown, conflictsAs400 = false): Problem | null {
   if (error instanceof JobConflictError) {
-    return problem(conflictsAs400 ? 400 : 409, error.message, { code: error.code, job_status: error.status });
+    const steps = error.handledSteps.map(({ step, followedBy }) => ({ step, followed_by: followedBy }));
+    const more = { code: error.code, job_status: error.status, ...(steps.length > 0 && { handled_steps: steps }) };
+    return problem(conflictsAs400 ? 400 : 409, error.message, more);
   }
   if (error instanceof InputError) return problem(400, error.message, { code: error.code, errors: error.issues });
   if (!(error instanceof CeleriacError)) return fromHttpError(error);

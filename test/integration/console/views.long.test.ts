@@ -49,9 +49,19 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
       for (let at = 0; at < 40; at += 1) await task.step(`charge ${at}`, () => (charges += 1));
       await task.step('notify', () =>
         task.step('mail', () => {
-          if (task.request.kwargs['original_job_id'] === undefined) throw new Error('the mail server is down');
+          if (task.request.headers['celeriac_resumes'] === undefined) throw new Error('the mail server is down');
         }),
       );
+    });
+    app.task('order', { bind: true, job: true }, async (task) => {
+      try {
+        await task.step('ship', () => {
+          if (task.request.headers['celeriac_resumes'] === undefined) throw new Error('the carrier is down');
+        });
+      } catch (error) {
+        await task.step('refund', () => null);
+        throw error;
+      }
     });
     await storePast();
     api = await startJobApi(url, { beatScheduler, celeriacManagerRateLimit: 0 });
@@ -353,6 +363,17 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     await operator.act('Resume', 'keeps its finished steps');
     await operator.sees('completed', page.locator('.page-status'));
     expect(charges).toBe(40);
+  });
+
+  test('resuming a job asks before it repeats a step whose failure was handled', async () => {
+    const id = await api.manager.createJob('order');
+    await until('the failure', async () => (await api.manager.getJob(id)).status === 'failed');
+    await operator.open(`jobs/${id}`);
+    await operator.act('Resume', 'keeps its finished steps', async (dialog) => {
+      await operator.sees('Step "refund" started after step "ship" had failed.', dialog);
+      expect((await api.manager.getJob(id)).resumedAs).toBeNull();
+    });
+    await operator.sees('completed', page.locator('.page-status'));
   });
 
   test('a worker that is back comes first while the fate of a task is unknown, and an unknown worker has no report', async () => {

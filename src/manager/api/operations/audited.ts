@@ -66,8 +66,9 @@ function describeChange(isJobRoute: boolean, id: string, { input, reply }: Handl
   return { jobId: null, detail: cutText(detail.trim(), 2000) };
 }
 
-/** Names a value that is sent to a job, and adds a decision. Any other value may hold a secret. */
-function describeValue({ name, value }: Handled['input'], hidesArguments: boolean): string {
+/** Names a value that is sent to a job, and adds a decision. Any other value may hold a secret. For a resume, names the steps to repeat. */
+function describeValue({ name, value, repeat }: Handled['input'], hidesArguments: boolean): string {
+  if (Array.isArray(repeat)) return cutText(`repeat: ${repeat.join(', ')}`, 2000);
   if (typeof name !== 'string') return '';
   return typeof value === 'boolean' && !hidesArguments ? `${name}: ${value}` : name;
 }

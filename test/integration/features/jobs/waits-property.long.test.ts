@@ -14,6 +14,7 @@ import { Proxy } from '../../../support/proxy.ts';
 import { seededRandom, type Random } from '../../../support/random.ts';
 import { releasedApp, testWithRelease } from '../../../support/released.ts';
 import { endLeases } from '../../../support/time-passes.ts';
+import { resumeRepeating } from '../../../support/resume.ts';
 import { until } from '../../../support/until.ts';
 
 const server = useRedis();
@@ -225,7 +226,7 @@ test(
     const { jobs, logOf, ended, manager, port } = await open(programs, ['-c', '20']);
     const check = async ({ id, name, program, expected }: (typeof jobs)[number], n: number): Promise<void> => {
       const first = await ended(id);
-      const outcome = outcomeOf(cures[n] === 'retry' ? first : await ended(await manager.resumeJob(id)));
+      const outcome = outcomeOf(cures[n] === 'retry' ? first : await ended(await resumeRepeating(manager, id)));
       expect({ program, outcome, effects: effectsIn(await logOf(name)) }).toEqual({ program, ...expected });
       expect(await port.command('EXISTS', `stumbled:${name}`)).toBe(1);
     };
@@ -288,8 +289,8 @@ test(
         const child = steps.find(({ name }) => name === 'r.1')?.taskId as string;
         await port.command('SET', `fixed:${job.name}`, '1');
         const isJob = (job.program['parts'] as Part[])[1]?.['of'] === 'job';
-        if (plan.repairsChild) await (isJob ? manager.resumeJob(child) : app.history.rerun(child));
-        job.id = await manager.resumeJob(job.id);
+        if (plan.repairsChild) await (isJob ? resumeRepeating(manager, child) : app.history.rerun(child));
+        job.id = await resumeRepeating(manager, job.id);
       } else if (length >= plan.cancelsAt) await manager.cancelJob(job.id);
       else if (status === 'paused') job.id = await manager.resumeJob(job.id);
       else if (length >= (plan.pausesAt[0] ?? Infinity))

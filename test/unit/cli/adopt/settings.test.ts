@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { withExplicitTls } from '../../../../src/cli/adopt/explicit-tls.ts';
 import { AdoptedFolder } from '../../../../src/cli/adopt/folder.ts';
-import { withJobPrefix } from '../../../../src/cli/adopt/job-prefix.ts';
+import { withJobSettings } from '../../../../src/cli/adopt/job-settings.ts';
 import type { Finding, PythonTask } from '../../../../src/cli/adopt/python-app.ts';
 import { adopt, convertSettings } from '../../../../src/cli/adopt/settings.ts';
 import { parseTls } from '../../../../src/redis/address/tls.ts';
@@ -135,6 +135,14 @@ const PREFIXED = { result_backend_transport_options: { global_keyprefix: 'shop' 
 const taking = (name: string) =>
   ({ name: 'shop.rows', parameters: [{ name, kind: 'positional' }], options: {} }) as unknown as PythonTask;
 
+test('the parameter in which each task takes its checkpoint is written', () => {
+  const written = (name: string) => withJobSettings(adoptFrom('5.6.3', {}, [taking(name)]), {}).settings;
+  expect(written('resume_from_checkpoint')).toEqual({
+    celeriac_python_resumes: { 'shop.rows': 'resume_from_checkpoint' },
+  });
+  expect(written('total')).toEqual({});
+});
+
 test.each([
   ['no key prefix', {}, [], {}, undefined],
   ['a prefix for its results', PREFIXED, [], {}, 'shop_'],
@@ -143,7 +151,7 @@ test.each([
   ['workers that have run without the setting', PREFIXED, [], PREFIXED, ''],
   ['an earlier choice', PREFIXED, [taking('resume_from')], { celeriac_job_prefix: 'own:' }, 'own:'],
 ])('an app with %s gets the prefix under which its jobs are', (_what, settings, tasks, earlier, prefix) => {
-  const written = withJobPrefix(adoptFrom('5.6.3', settings, tasks), earlier);
+  const written = withJobSettings(adoptFrom('5.6.3', settings, tasks), earlier);
   expect(written.settings['celeriac_job_prefix']).toBe(prefix);
   expect(written.findings.some(({ kind }) => kind === 'prefix')).toBe(prefix !== undefined);
 });

@@ -37,6 +37,7 @@ export function startRecord(journal: Journal, { name, work, parent }: StepPlace,
   const wait: OpenWaitNote | undefined =
     work.kind === 'step' ? undefined : (open ?? { kind: work.kind, sinceMs: Date.now(), untilMs: work.untilMs, after });
   const continues = open !== undefined || earlier?.isSuspended === true || hasOpenCall;
+  const firstFailure = (earlier ?? journal.notes('failed').get(name))?.firstFailure;
   const around = parent.nearest('step');
   const step = {
     name,
@@ -49,6 +50,7 @@ export function startRecord(journal: Journal, { name, work, parent }: StepPlace,
     ...(continues && earlier?.taskId !== undefined && { taskId: earlier.taskId }),
     ...(wait !== undefined && { kind: wait.kind }),
     ...(wait?.untilMs != null && { until: new Date(wait.untilMs).toISOString() }),
+    ...(firstFailure !== undefined && { firstFailure }),
     ...(around !== undefined && { parent: around.activity.name }),
   } as const;
   return { step, wait, isOpen: open !== undefined, continues };

@@ -62,6 +62,8 @@ export interface StepNotes {
   readonly retry: { readonly retries: number; readonly atMs: number; readonly after: number };
   /** Set once the record of a step that has run beside others is pushed out. */
   readonly place: Place & { readonly parent?: string | undefined };
+  /** The record of a step that has failed and not finished, once it is pushed out. */
+  readonly failed: StepRecord;
   /** Set if the function has returned a result that cannot be stored. It outlasts a retry. */
   readonly unstored: { readonly parentId: string; readonly message: string };
   /** The paths of the result objects of sends within the step's result (run/lists/sent-results.ts). */
@@ -88,6 +90,7 @@ export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
   former: 'celeriac:former:',
   retry: 'celeriac:retry:',
   place: 'celeriac:place:',
+  failed: 'celeriac:failed:',
   unstored: 'celeriac:unstored:',
   sent: 'celeriac:sent:',
   received: 'celeriac:received:',
@@ -135,6 +138,8 @@ export interface Place {
 export interface StepRecord extends JobStep, Place {
   /** True for a function whose run was suspended while it waited. The next run continues its attempt. */
   readonly isSuspended?: true;
+  /** The place of the step's first failure. It outlasts further attempts, for ../resumes/handled-steps.ts. */
+  readonly firstFailure?: Place & { readonly isInItem: boolean };
 }
 
 /** A wait that has begun. Times are in Unix milliseconds. It has its order before its end if its time has decided that (run/outcomes/due-waits.ts). */
@@ -207,7 +212,7 @@ export function waitsForTask(step: JobStep): step is JobStep & { readonly taskId
 
 /** Returns a step as users see it. @param isRunning - true if a worker is running the step's job */
 export function shownStep(
-  { order: _order, after: _after, isSuspended, ...step }: StepRecord,
+  { order: _order, after: _after, firstFailure: _failure, isSuspended, ...step }: StepRecord,
   isRunning: boolean,
 ): JobStep {
   const isAlive = isRunning || isSuspended === true || (step.kind ?? step.retryAt) !== undefined || waitsForTask(step);

@@ -48,6 +48,11 @@ export function beganAs(store: JobStore, id: string, task: string): Promise<bool
   return someOfSeries(store, id, FIELD.firstCall, (_key, meta) => meta?.task_name === task);
 }
 
+/** Returns true if a celeriac worker has started the job, or one that it has resumed. */
+export function hasRunOnCeleriac(store: JobStore, id: string): Promise<boolean> {
+  return someOfSeries(store, id, FIELD.startedAt, (time) => time !== null);
+}
+
 /** Tests a field of a job's record and its meta, and then those of each job that it has resumed. */
 async function someOfSeries(
   store: JobStore,

@@ -5,12 +5,9 @@
  */
 import { readCheckpoint } from '../format/checkpoint-format.ts';
 import { continuedJobs, ownerOf, withoutContinuation } from './resume-links.ts';
-import { CHECKPOINT_KEYWORDS } from '../../../../protocol/job-message.ts';
 import type { MessageRecord } from '../format/record.ts';
 import type { Candidate } from '../access/scripts.ts';
 import type { JobStore, StoredJob } from '../access/store.ts';
-
-type Kwargs = MessageRecord['kwargs'];
 
 /** A snapshot of the old job that is being resumed. */
 export interface Predecessor {
@@ -107,27 +104,4 @@ export async function savedCheckpoint(store: JobStore, id: string): Promise<unkn
   const key = store.keys.checkpoint(id);
   const text = (await store.redis.command('GET', key)) as string | null;
   return text === null ? undefined : (readCheckpoint(key, text) ?? undefined);
-}
-
-/**
- * Adds a checkpoint to the keyword arguments, under the keyword that the call already uses or that the handler
- * declares. If `checkpoint` is undefined, the arguments are returned unchanged.
- */
-export function withCheckpoint(
-  kwargs: Kwargs,
-  checkpoint: unknown,
-  parameters: readonly { readonly name: string }[],
-): Kwargs {
-  if (checkpoint === undefined) return kwargs;
-  const keyword =
-    CHECKPOINT_KEYWORDS.find((name) => Object.hasOwn(kwargs, name)) ??
-    CHECKPOINT_KEYWORDS.find((name) => parameters.some((parameter) => parameter.name === name)) ??
-    CHECKPOINT_KEYWORDS[0];
-  return { ...kwargs, [keyword]: checkpoint };
-}
-
-export function withoutCheckpoint(kwargs: Kwargs): Record<string, unknown> {
-  const kept: Record<string, unknown> = { ...kwargs };
-  for (const name of CHECKPOINT_KEYWORDS) delete kept[name];
-  return kept;
 }
