@@ -12,7 +12,7 @@ import { isBuiltinTask } from '../../protocol/builtin-tasks.ts';
 import { acceptSet, contentTypeOf, isAccepted } from '../../protocol/serializers/serializers.ts';
 import { annotated, misspelledAnnotations } from '../../tasks/annotations.ts';
 import { withSettings } from '../../tasks/context/with-settings.ts';
-import { checkClassFields } from '../../tasks/options/class-fields.ts';
+import { checkClassFields } from '../../tasks/class-fields.ts';
 import { parseMemory } from '../../tasks/options/resource-limits.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 import type { TaskRegistry } from '../../tasks/registry.ts';

@@ -1,9 +1,9 @@
 /** Finds the fields of a handler's class that are meant as task options. In Celery they are, but here they set nothing. */
 import { isDeepStrictEqual } from 'node:util';
-import { ConfigError } from '../../errors.ts';
-import { isPlainObject } from '../../util/values/objects.ts';
-import type { TaskDefinition } from '../task.ts';
-import { resolveTaskOptions } from './table.ts';
+import { ConfigError } from '../errors.ts';
+import { isPlainObject } from '../util/values/objects.ts';
+import type { TaskDefinition } from './task.ts';
+import { resolveTaskOptions } from './options/table.ts';
 
 /** @throws ConfigError if a field, static or not, has an option's name and a valid value that the task lacks. */
 export function checkClassFields(definition: TaskDefinition): void {
