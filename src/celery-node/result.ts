@@ -3,24 +3,25 @@
  * Unlike in celery-node, results are pushed instead of polled, so `get` resolves immediately rather than up to half a
  * second later.
  */
-import type { Backend } from '../backend/backend.ts';
+import type { Celeriac } from '../app/app.ts';
 import { TimeoutError } from '../errors.ts';
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { EXCEPTION_STATES, PENDING } from '../protocol/states.ts';
+import { fromPlainJson } from './plain-json.ts';
 
 /** The state and result of a task that a celery-node client has sent. */
 export class AsyncResult {
   /** The id to pass to `client.asyncResult`, for example in another process. */
   readonly taskId: string;
-  readonly #backend: () => Promise<Backend>;
+  readonly #app: Celeriac;
   readonly #published: Promise<unknown>;
 
   /**
    * @param published - resolves when the task's message is in Redis. Already resolved for a task that was sent earlier.
    */
-  constructor(taskId: string, backend: () => Promise<Backend>, published: Promise<unknown>) {
+  constructor(taskId: string, app: Celeriac, published: Promise<unknown>) {
     this.taskId = taskId;
-    this.#backend = backend;
+    this.#app = app;
     this.#published = published;
   }
 
@@ -34,7 +35,7 @@ export class AsyncResult {
    */
   async get(timeout?: number, _interval?: number): Promise<unknown> {
     await this.#published;
-    const backend = await this.#backend();
+    const backend = await this.#app.backend();
     let meta: TaskMeta;
     try {
       // Pass Infinity instead of no timeout, so that `wait` starts a timer. The backend's idle connection does not keep
@@ -44,8 +45,9 @@ export class AsyncResult {
       if (error instanceof TimeoutError) throw new Error('TIMEOUT', { cause: error });
       throw error;
     }
-    if (!EXCEPTION_STATES.has(meta.status)) return meta.result;
-    throw Object.assign(new Error(meta.status), meta.result);
+    const result = this.#resultOf(meta);
+    if (!EXCEPTION_STATES.has(meta.status)) return result;
+    throw Object.assign(new Error(meta.status), result);
   }
 
   /** Returns the task's state, or null if none is stored yet. */
@@ -59,11 +61,15 @@ export class AsyncResult {
    * `exc_module`.
    */
   async result(): Promise<unknown> {
-    return (await this.#meta()).result;
+    return this.#resultOf(await this.#meta());
+  }
+
+  #resultOf({ result }: TaskMeta): unknown {
+    return fromPlainJson(result, this.#app.config.resultSerializer);
   }
 
   async #meta(): Promise<TaskMeta> {
     await this.#published;
-    return (await this.#backend()).fetch(this.taskId);
+    return (await this.#app.backend()).fetch(this.taskId);
   }
 }

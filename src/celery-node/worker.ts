@@ -7,10 +7,12 @@
 import { hostname } from 'node:os';
 import type { Settings } from '../config/config.ts';
 import { IllegalStateError } from '../errors.ts';
+import { forwarded } from '../protocol/forwarding.ts';
 import { anonNodename } from '../protocol/nodename.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { Worker as Engine } from '../app/worker.ts';
 import { Base } from './base.ts';
+import { fromPlainJson, toPlainJson } from './plain-json.ts';
 
 /** The function that runs a task. Its return value, or the value of its promise, is the task's result. */
 // oxlint-disable-next-line typescript/no-explicit-any -- as celery-node takes it: any function
@@ -74,11 +76,14 @@ export class Worker extends Base {
 
   async #run(): Promise<void> {
     const { app, conf } = this;
-    for (const [name, handler] of this.#handlers) {
-      const call = (args: unknown[], kwargs: object): unknown => handler(...args, kwargs);
-      app.task(name, { params: ['*args', '**kwargs'] }, call);
-    }
     const { config } = app;
+    for (const [name, handler] of this.#handlers) {
+      app.task(name, { bind: true, params: ['*args', '**kwargs'] }, async ({ request }) => {
+        // The task's own parameters have UUIDs and dates as strings, without their types.
+        const call = [...forwarded(request.args), forwarded(request.kwargs)];
+        return toPlainJson(await handler(...fromPlainJson(call, config.taskSerializer)), config.resultSerializer);
+      });
+    }
     started += 1;
     const node = anonNodename(process.pid, hostname(), started === 1 ? 'celery-node-' : `celery-node-${started}-`);
     const engine = new Engine(app, {

@@ -66,6 +66,11 @@ describe('conf', () => {
         resultBackendTransportOptions: { global_keyprefix: 'b:' },
       },
     ],
+    [
+      'a list of authorities',
+      { CELERY_BROKER_OPTIONS: { tls: { ca: ['A', Buffer.from('B')] } } },
+      { brokerUrl: 'rediss://localhost:1/0', brokerUseSsl: { ssl_cert_reqs: 'required', ssl_ca_data: 'A\nB' } },
+    ],
     ['reconnect options are ignored', { CELERY_BROKER_OPTIONS: { maxRetriesPerRequest: null } }, {}],
     ['protocol 1, sent as 2', { TASK_PROTOCOL: 1 }, {}],
   ])('options of ioredis: %s', (_, fields, settings) => {
@@ -73,10 +78,29 @@ describe('conf', () => {
     expect(settingsOf(conf(fields))).toEqual({ ...common, ...settings });
   });
 
+  test.each<[url: string, db: number, servers: object[]]>([
+    ['redis+socket:///run/r@1/r.sock', 2, [{ socketPath: '/run/r@1/r.sock', password: null }]],
+    ['unix://:own@/run/r.sock?socket_timeout=1', 2, [{ socketPath: '/run/r.sock', password: 'own' }]],
+    ['redis+socket:///run/r.sock?virtual_host=5', 5, [{ socketPath: '/run/r.sock' }]],
+    ['redis://cache?db=5', 5, [{ address: { host: 'cache' } }]],
+  ])('with the option db: 2, %s uses the database %d', (url, db, servers) => {
+    const { brokerUrl } = settingsOf(conf({ CELERY_BROKER: url, CELERY_BROKER_OPTIONS: { db: 2 } }));
+    expect(parseRedisTarget(brokerUrl as string)).toMatchObject({ db, servers });
+  });
+
+  test('the options apply to each server of a list', () => {
+    const options = { password: 'a;b', db: 2, tls: {} };
+    const fields = { CELERY_BROKER: 'redis://one:1;redis://:own@two:1, redis://three', CELERY_BROKER_OPTIONS: options };
+    expect(settingsOf(conf(fields)).brokerUrl).toBe(
+      'rediss://:a%3Bb@one:1/2;rediss://:own@two:1/2;rediss://:a%3Bb@three/2',
+    );
+  });
+
   test.each<[url: string, server: object]>([
     ['redis://cache:1/2', { address: { host: 'cache', port: 1 } }],
     ['redis://', { address: { host: 'localhost', port: 6379 } }],
     ['redis:///2', { address: { host: 'localhost', port: 6379 } }],
+    ['redis+socket:///run/r@1/r.sock', { socketPath: '/run/r@1/r.sock' }],
     ['redis+socket:///run/redis.sock', { socketPath: '/run/redis.sock' }],
   ])('every user name and password of printable ASCII is added to %s unchanged', (url, server) => {
     // Random characters seldom form an escape.
