@@ -8,6 +8,7 @@
 import { hostname } from 'node:os';
 import { loadTaskModules, type AppSource } from '../client/app-source.ts';
 import type { Celeriac } from '../app/app.ts';
+import { assertRequiredSettings } from '../config/required-variables.ts';
 import { ConfigError } from '../errors.ts';
 import { workerNodename } from '../protocol/nodename.ts';
 import { nearestOption } from '../util/values/nearest.ts';
@@ -99,6 +100,7 @@ export async function startWorker(app: Celeriac, options: StartWorkerOptions = {
     options.module === undefined ? undefined : { spec: options.module, cwd: process.cwd() };
   await loadTaskModules(app, source ?? { spec: null, cwd: process.cwd() });
   for (const warning of await settingsWarnings(app)) logger.warn(warning);
+  assertRequiredSettings(config);
   const worker = new Worker(app, {
     nodename,
     pool,

@@ -4,6 +4,7 @@
  * a schema library would cost more than everything else together.
  */
 
+import { usableCpus } from '../util/system/cpus.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { unquote, parseNumber, parseQuantity } from './env-values.ts';
@@ -114,17 +115,19 @@ export const amount: Kind<number> = {
 };
 
 const AUTO = /^\s*auto\s*$/i;
+const CORES = /^\s*cores\s*$/i;
 
 /**
  * The number of tasks that a worker runs at once. Null, 0 and "auto" select the pool's default. Counterpart: Celery's
- * is_auto_concurrency, 5.7.
+ * is_auto_concurrency, 5.7. "cores" is Celery's default for any pool: the number of CPUs that this process may use.
  */
 export const concurrency: Kind<number | null> = {
   check: (value) => {
     if (value === null || value === 0 || (typeof value === 'string' && AUTO.test(value))) return null;
+    if (typeof value === 'string' && CORES.test(value)) return usableCpus();
     return isInteger(value) && value >= 1 ? value : undefined;
   },
-  expected: 'a whole number from 1, or null, or "auto"',
+  expected: 'a whole number from 1, or null, "auto" or "cores"',
   fromText: (given) => (AUTO.test(given) || /^(none|null)?$/i.test(given.trim()) ? null : parseNumber(given)),
 };
 

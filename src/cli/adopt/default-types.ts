@@ -1,15 +1,16 @@
 /** Python does not check a default against its type hint, as in `force: bool = 0`, but TypeScript does. */
 import { isObjectNotArray } from '../../util/values/objects.ts';
+import { exactJson } from './exact-json.ts';
 import { literal } from './typescript.ts';
 
 /** Returns the type, with the value as a further member unless the type is known to include it. */
 export function typeIncluding(type: string, value: unknown): string {
-  return includes(type, value) ? type : `${type} | ${literal(value)}`;
+  return includes(type, value) ? type : `${type} | ${typeof value === 'bigint' ? 'bigint' : literal(value)}`;
 }
 
 function includes(type: string, value: unknown): boolean {
   return split(type, '|').some((member) => {
-    if (['unknown', typeof value, JSON.stringify(value)].includes(member)) return true;
+    if (['unknown', typeof value, exactJson(value, { suffix: 'n' })].includes(member)) return true;
     const [, item, field, tuple] = /^(?:Array<(.*)>|Record<string, (.*)>|\[(.*)\])$/su.exec(member) ?? [];
     if (field !== undefined)
       return isObjectNotArray(value) && Object.values(value).every((each) => includes(field, each));

@@ -1,6 +1,7 @@
 /** Hashes files and the parts of a Python app for adopt.lock, and finds the parts that have changed since. */
 import { createHash } from 'node:crypto';
 import { environmentVariable, type SettingName } from '../../config/table.ts';
+import { exactJson } from './exact-json.ts';
 import type { Adoption } from './settings.ts';
 import { inStableOrder } from './stable-order.ts';
 
@@ -10,9 +11,13 @@ export type Fingerprints = Readonly<Record<string, string>>;
 const NOT_CARRIED_OVER = /^(?:backend|base|bootstep|errback|lock|serializer|signal|router?|setting|option)$/u;
 const BLOCKERS = /^(?:table|tenant|store|health)$/u;
 
-/** Returns a short hash of a file's content. Line endings are normalized first, because Git may have converted them. */
+/**
+ * Returns a short hash of a file's content. Line endings are normalized first, because Git may have converted them. The
+ * concurrency in settings.json is left out, so that tuning it is no edit, and causes no `.new` file.
+ */
 export function fingerprint(text: string): string {
-  return createHash('sha256').update(text.replaceAll('\r\n', '\n')).digest('hex').slice(0, 12);
+  const compared = text.replaceAll('\r\n', '\n').replace(/^\{\n {2}"worker_concurrency": [\w"]+,\n/u, '{\n');
+  return createHash('sha256').update(compared).digest('hex').slice(0, 12);
 }
 
 export const taskSubject = (name: string): string => `the task ${name}`;
@@ -62,5 +67,5 @@ function hashParts({ settings, variables, tasks, findings }: Adoption): Fingerpr
   const listed = (kinds: RegExp): object[] =>
     findings.flatMap(({ kind, subject, details }) => (kinds.test(kind) ? [{ kind, subject, details }] : []));
   entries.push(['what cannot be carried over', listed(NOT_CARRIED_OVER)], ['the list of blockers', listed(BLOCKERS)]);
-  return Object.fromEntries(entries.map(([subject, value]) => [subject, fingerprint(JSON.stringify(value))]));
+  return Object.fromEntries(entries.map(([subject, value]) => [subject, fingerprint(exactJson(value))]));
 }

@@ -1,6 +1,7 @@
 /** Prepares the programs in the folder `python` to run in the app's own interpreter, and reads their answers. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { parseUntypedJson } from '../../protocol/serializers/json-parser.ts';
 import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 
@@ -46,7 +47,7 @@ export function pythonProgram(name: keyof typeof MODULES): string {
 
 /** Returns the answer in a line of a program's output, or undefined if a wrapper has printed the line. */
 export function answerIn(line: string): unknown {
-  return line.startsWith('{"answer":') ? (JSON.parse(line) as { readonly answer: unknown }).answer : undefined;
+  return line.startsWith('{"answer":') ? (parseUntypedJson(line) as { readonly answer: unknown }).answer : undefined;
 }
 
 export function cannotRun(python: string, error: Error): CommandError {
@@ -58,10 +59,12 @@ export function cannotRun(python: string, error: Error): CommandError {
 
 /** @param ending - how Python exited, such as `code 1` or `SIGKILL` */
 export function cannotLoad(python: string, app: string, stderr: string, ending: string): CommandError {
-  const advice = stderr.includes("No module named 'celery'") ? " Name the app's Python with --python." : '';
+  const advice = stderr.includes("No module named 'celery'")
+    ? "Name the app's Python with --python."
+    : 'If you run celery in another folder, name that with --workdir.';
   const reason = stderr.trimEnd() || `Python exited with ${ending} and returned no result.`;
   return new CommandError(
     EX_USAGE,
-    `${reason}\n\nError: ${python} cannot load the app ${app}. Nothing was written.${advice}`,
+    `${reason}\n\nError: ${python} cannot load the app ${app}. Nothing was written. ${advice}`,
   );
 }

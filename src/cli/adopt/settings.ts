@@ -12,6 +12,7 @@ import { resolveTaskOptions } from '../../tasks/options/table.ts';
 import { inCamelCase, isSharedOption } from '../../tasks/python-tasks.ts';
 import { maskSecrets } from '../../util/values/masked-url.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
+import { pythonConcurrency } from './concurrency.ts';
 import { pythonObjectsIn, type Finding, type PythonApp, type PythonTask } from './python-app.ts';
 import { examineServers } from './servers.ts';
 import { effectiveSettings, uncallableTasks } from './versions.ts';
@@ -26,6 +27,8 @@ export interface Adoption {
   readonly settings: Options;
   /** The settings that contain a password, keyed by environment variable name. The values are masked. */
   readonly variables: Options;
+  /** How many tasks a Python worker runs at once, unless its command line says otherwise. */
+  readonly concurrency: number | 'cores';
   /** The package to install for the result database. */
   readonly driver: string | undefined;
   /** True if the worker has a result backend, which `task.checkpoint` needs. */
@@ -43,8 +46,12 @@ export interface Adoption {
 const PORTABLE_WORKER_SETTINGS =
   /^worker_(?:send_task_events|enable_remote_control|direct|disable_rate_limits|deduplicate_successful_tasks|(?:task_)?log_(?:format|datefmt))$/u;
 
-/** Settings that are not reported here: Python's module lists, and options that Python has put into a backend's URL. */
-const IGNORED_SETTINGS = /^(?:imports|include|cache_backend.*|database_(?:engine_.*|short_lived_sessions))$/u;
+/**
+ * Settings that are not reported here: Python's module lists, the concurrency (concurrency.ts), and options that Python
+ * has put into a backend's URL.
+ */
+const IGNORED_SETTINGS =
+  /^(?:imports|include|worker_concurrency|cache_backend.*|database_(?:engine_.*|short_lived_sessions))$/u;
 
 /**
  * Settings that are never treated as secrets. Their keys are task and queue names, which can look like secrets
@@ -96,6 +103,7 @@ export function adopt(app: PythonApp): Adoption {
     celery: app.celery,
     settings,
     variables,
+    concurrency: pythonConcurrency(app.settings),
     driver,
     hasBackend,
     tasks,

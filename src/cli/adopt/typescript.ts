@@ -2,6 +2,7 @@
  * Generates the app's module and the typed Python tasks for `celeriac adopt`, and has the names and literals that
  * skeleton.ts uses too. Strings from the Python app are escaped, and appear only in string literals and comments.
  */
+import { exactJson } from './exact-json.ts';
 import type { PythonParameter, PythonTask } from './python-app.ts';
 import { asCalled } from './value-types.ts';
 
@@ -39,6 +40,27 @@ app.configFromObject(new URL('settings.json', here));
 // \`celeriac adopt --task NAME\` writes into this folder.
 const moved = new URL('moved', here);
 if (existsSync(moved)) app.autodiscoverTasks([moved.href]);
+`;
+}
+
+/**
+ * Returns the lines that an existing app needs. They only add to it, because other files import its tasks, as the test of
+ * `celeriac init` does.
+ *
+ * @param packageType - `type` in package.json
+ */
+export function ownAppAdvice(file: string, packageType: unknown): string {
+  const isModule = packageType === 'module' || file.endsWith('.mjs');
+  const here = isModule ? 'import.meta.dirname' : '__dirname';
+  const load =
+    isModule || file.endsWith('.ts')
+      ? "import { existsSync } from 'node:fs';"
+      : "const { existsSync } = require('node:fs');";
+  return `${file} already exists. Keep its tasks, and add these lines in place of its configFromObject(), or else after its new Celeriac():
+
+${load}
+app.configFromObject('./settings.json', { cwd: ${here} });
+if (existsSync(\`\${${here}}/moved\`)) app.autodiscoverTasks(['./moved'], { from: ${here} });
 `;
 }
 
@@ -159,5 +181,8 @@ export const escapeComment = (text: string): string => text.replace(/\s+/gu, ' '
 export function literal(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(literal).join(', ')}]`;
   if (typeof value === 'string' && /^[\w .:/*@-]*$/u.test(value)) return `'${value}'`;
-  return JSON.stringify(value).replace(/[\u2028\u2029]/gu, (char) => `\\u${char.charCodeAt(0).toString(16)}`);
+  return exactJson(value, { suffix: 'n' }).replace(
+    /[\u2028\u2029]/gu,
+    (char) => `\\u${char.charCodeAt(0).toString(16)}`,
+  );
 }

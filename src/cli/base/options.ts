@@ -3,6 +3,7 @@ import { InvalidArgumentError } from 'commander';
 import { parseNumber, parseQuantity } from '../../config/env-values.ts';
 import { parseLenientJson } from '../../config/lenient-json.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
+import { usableCpus } from '../../util/system/cpus.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
@@ -35,6 +36,7 @@ export function numbersByName(text: string, earlier?: Record<string, number>): R
  * because commander does not support null as an option value.
  */
 export function slots(text: string): number {
+  if (/^\s*cores\s*$/iu.test(text)) return usableCpus();
   return /^\s*auto\s*$/iu.test(text) ? 0 : wholeNumber(0)(text);
 }
 

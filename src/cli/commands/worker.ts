@@ -54,7 +54,7 @@ function groups(): readonly (readonly [heading: string, options: readonly Option
       [
         new Option(
           '-c, --concurrency <n>',
-          'how many tasks run at once (default, or auto: 100 in pool async, otherwise one per CPU, limited by memory)',
+          'how many tasks run at once, or cores for one per CPU (default, or auto: 100 in pool async, otherwise one per CPU, limited by memory)',
         ).argParser(slots),
         new Option(
           '-P, --pool <name>',

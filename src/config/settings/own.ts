@@ -101,7 +101,7 @@ export const OWN = {
   celeriac_required_variables: row(
     strings,
     [],
-    'A worker warns if one of these environment variables is not set. `celeriac adopt` lists the variables that contain passwords here.',
+    'The variables of the settings without which a worker refuses to start. Any source of such a setting will do. A variable that is no setting only causes a warning. `celeriac adopt` lists those that contain passwords.',
   ),
   celeriac_once_url: row(
     nullable(name),

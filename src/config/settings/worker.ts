@@ -7,7 +7,7 @@ export const WORKER = {
   worker_concurrency: row(
     concurrency,
     null,
-    'How many tasks run at once; null, 0 or "auto": the default of the pool.',
+    'How many tasks run at once; null, 0 or "auto": the default of the pool; "cores": one for each CPU.',
     {
       flag: 'worker -c, --concurrency',
     },

@@ -30,7 +30,8 @@ function start(project: Project, broker: string): ReturnType<typeof startWorker>
     .replace('= false', '= true')
     .replace(/throw .*/u, 'return calls.map(() => calls.length);');
   project.write('moved/count.ts', written);
-  return startWorker({ broker }, { app: project.path('tasks.ts'), env: project.env });
+  expect(written).toContain('a -c of at least size');
+  return startWorker({ broker }, { app: project.path('tasks.ts'), args: ['-c', '50'], env: project.env });
 }
 
 async function callFromPython(project: Project, calls: number): Promise<string> {

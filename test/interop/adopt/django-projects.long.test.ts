@@ -88,6 +88,6 @@ app.config_from_object(SimpleNamespace(
     taskSoftTimeLimit: 30,
     taskQueues: [{ name: 'low' }, { name: 'mails', exchange: 'post', exchange_type: 'topic', routing_key: 'mails.#' }],
     imports: [],
-    workerConcurrency: null,
+    workerConcurrency: 1,
   });
 });

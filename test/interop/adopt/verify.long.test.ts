@@ -382,7 +382,7 @@ describe('a misconfigured project', () => {
     ],
     [
       'a variable that is not set',
-      () => ({ celeriac_required_variables: ['CELERY_RESULT_BACKEND'] }),
+      () => ({ result_backend: undefined, celeriac_required_variables: ['CELERY_RESULT_BACKEND'] }),
       /the variable CELERY_RESULT_BACKEND is not set/u,
     ],
   ])('--verify fails for %s, names the setting and leaves no keys', async (_name, changes, line) => {

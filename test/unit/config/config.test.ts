@@ -19,6 +19,7 @@ import {
   type Row,
 } from '../../../src/config/table.ts';
 import { ConfigError } from '../../../src/errors.ts';
+import { usableCpus } from '../../../src/util/system/cpus.ts';
 
 const refusal = (sources: Parameters<typeof resolveConfig>[0]): string => {
   try {
@@ -166,8 +167,8 @@ describe('setting values', () => {
   test.each<[string, unknown, string]>([
     ['task_acks_late', 'perhaps', 'the app: task_acks_late must be true or false, not "perhaps"'],
     ['taskAcksLate', 2, 'the app: taskAcksLate must be true or false, not 2'],
-    ['worker_concurrency', -1, 'must be a whole number from 1, or null, or "auto", not -1'],
-    ['worker_concurrency', 'eight', 'must be a whole number from 1, or null, or "auto", not "eight"'],
+    ['worker_concurrency', -1, 'must be a whole number from 1, or null, "auto" or "cores", not -1'],
+    ['worker_concurrency', 'eight', 'must be a whole number from 1, or null, "auto" or "cores", not "eight"'],
     ['worker_prefetch_multiplier', 1.5, 'must be a whole number from 0, not 1.5'],
     ['task_time_limit', -1, 'must be a number from 0, or null, not -1'],
     ['task_time_limit', NaN, 'not NaN'],
@@ -248,6 +249,14 @@ describe('setting values', () => {
     expect(refusal({ explicit: settings({ broker_transport_options: [{ password: 'hunter2' }] }) })).not.toContain(
       'hunter2',
     );
+  });
+
+  test('a concurrency of "cores" is the number of usable CPUs', () => {
+    for (const sources of [
+      { module: { worker_concurrency: 'cores' } },
+      { env: { CELERY_WORKER_CONCURRENCY: 'Cores' } },
+    ])
+      expect(resolveConfig(sources).workerConcurrency).toBe(usableCpus());
   });
 
   test('a concurrency of "auto", or 0 as in Celery, selects the pool\'s default', () => {
@@ -453,7 +462,7 @@ describe('environment variables', () => {
 
   test('an invalid value is rejected with an error that names its variable', () => {
     expect(refusal({ env: { CELERY_WORKER_CONCURRENCY: 'many' } })).toBe(
-      'CELERY_WORKER_CONCURRENCY must be a whole number from 1, or null, or "auto", not "many"',
+      'CELERY_WORKER_CONCURRENCY must be a whole number from 1, or null, "auto" or "cores", not "many"',
     );
     expect(refusal({ env: { CELERY_TASK_TIME_LIMIT: '10x' } })).toContain(
       'must be a number from 0, or null, not "10x"',

@@ -36,6 +36,8 @@ def union(members):
 
 def literal(value):
     value = plain(value)
+    if isinstance(value, int) and abs(value) >= 2**53:
+        return f"{value}n"
     return "unknown" if isinstance(value, (dict, list)) else json.dumps(value)
 
 

@@ -2,10 +2,12 @@
 import { expect, test } from '@jest/globals';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { withConcurrency } from '../../../../src/cli/adopt/concurrency.ts';
 import { withExplicitTls } from '../../../../src/cli/adopt/explicit-tls.ts';
 import { AdoptedFolder } from '../../../../src/cli/adopt/folder.ts';
 import { withJobSettings } from '../../../../src/cli/adopt/job-settings.ts';
 import type { Finding, PythonTask } from '../../../../src/cli/adopt/python-app.ts';
+import { workerOptions } from '../../../../src/cli/adopt/routes.ts';
 import { adopt, convertSettings } from '../../../../src/cli/adopt/settings.ts';
 import { parseTls } from '../../../../src/redis/address/tls.ts';
 import { tempFolder } from '../../../support/cleanup.ts';
@@ -57,6 +59,39 @@ test('a deleted settings.json is a difference, even if the Python app has not ch
 
 const adoptFrom = (celery: string, settings: Record<string, unknown>, tasks: PythonTask[] = []) =>
   adopt({ name: 'shop', celery, settings, tasks, needs: {}, findings: [] });
+
+function concurrencyIn(files: Record<string, string>, python: Record<string, unknown>): unknown {
+  const folder = new AdoptedFolder(tempFolder());
+  for (const [name, text] of Object.entries(files)) folder.create(name, text);
+  return withConcurrency(adoptFrom('5.7.0', python), folder).settings['worker_concurrency'];
+}
+
+test.each([
+  [{}, 'cores'],
+  [{ worker_concurrency: 'auto' }, 'cores'],
+  [{ worker_concurrency: '3' }, 3],
+  [{ worker_concurrency: 8, worker_pool: 'solo' }, 1],
+])('a first adopt of the settings %j writes the concurrency %s', (python, written) => {
+  expect(concurrencyIn({}, python)).toBe(written);
+});
+
+test.each([
+  [{ 'settings.json': '{ "worker_concurrency": 50 }' }, 50],
+  [{ 'settings.json': '{ "worker_concurrency": "cores", }' }, 'cores'],
+  [{ 'settings.json': '{ "worker_concurrency": null }' }, null],
+  [{ 'settings.json': '{}' }, undefined],
+  [{ 'settings.json': '{}', 'settings.json.new': '{ "worker_concurrency": 2 }' }, 2],
+])("with the files %j, a later adopt keeps the concurrency %s in place of Python's", (files, kept) => {
+  expect(concurrencyIn({ 'adopt.lock': '{}', ...files }, { worker_concurrency: 8 })).toBe(kept);
+});
+
+test.each([
+  [{}, []],
+  [{ worker_send_task_events: true }, ['-E']],
+  [{ task_send_sent_event: true }, ['-E']],
+])('with the settings %j, the worker gets the further options %j', (settings, options) => {
+  expect(workerOptions(settings, [])).toEqual(['-n', 'node@%h', ...options]);
+});
 
 test.each([
   ['5.2.7', { result_backend_transport_options: { result_chord_ordered: false } }, 3],

@@ -39,7 +39,9 @@ test.each([
 ])('a Python that ends with %j while it loads the app is reported as %j', async (script, reason) => {
   await expect(pythonSide(script).loaded).rejects.toMatchObject({
     exitCode: 2,
-    message: expect.stringMatching(`^${reason}\n\nError: .* cannot load the app shop\\. Nothing was written\\.$`),
+    message: expect.stringMatching(
+      `^${reason}\n\nError: .* cannot load the app shop\\. Nothing was written\\. .* --workdir\\.$`,
+    ),
   });
 });
 

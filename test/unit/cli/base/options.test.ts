@@ -14,6 +14,7 @@ import {
   umask,
   wholeNumber,
 } from '../../../../src/cli/base/options.ts';
+import { usableCpus } from '../../../../src/util/system/cpus.ts';
 import { createProgram } from '../../../../src/cli/program.ts';
 import { readVariables, envVariableNames } from '../../../../src/cli/base/variables.ts';
 
@@ -23,6 +24,7 @@ describe('the option parser', () => {
     ['seconds', seconds, '0.5', 0.5],
     ['a number with underscores, as Python reads it', wholeNumber(1), '1_000', 1000],
     ['auto, which is the default of the pool', slots, 'Auto', 0],
+    ['cores, which is one for each CPU', slots, 'cores', usableCpus()],
     ['a choice in any case', oneOf(['debug', 'info']), 'INFO', 'info'],
     ['an alias', oneOf(['async'], { gevent: 'async' }), 'gevent', 'async'],
     ['a list', (text: string) => list(text), 'a, b,,c', ['a', 'b', 'c']],

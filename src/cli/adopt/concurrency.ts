@@ -1,0 +1,26 @@
+/**
+ * Keeps Python's concurrency. A task that is safe at two calls at once can write duplicates at celeriac's default of 100.
+ * The value is the user's to tune, so `--check` does not compare it.
+ */
+import { concurrency, readLenient } from '../../config/kinds.ts';
+import type { AdoptedFolder } from './folder.ts';
+import type { Adoption } from './settings.ts';
+
+const SETTING = 'worker_concurrency';
+
+/** Returns how many tasks a Python worker with these settings runs at once. */
+export function pythonConcurrency(settings: Adoption['settings']): number | 'cores' {
+  if (/\bsolo\b/u.test(JSON.stringify(settings['worker_pool'] ?? ''))) return 1;
+  return readLenient(concurrency, settings[SETTING] ?? null) ?? 'cores';
+}
+
+/** Adds Python's concurrency to the settings of a new folder. Any other keeps the value that it has, or its lack of one. */
+export function withConcurrency(adoption: Adoption, folder: AdoptedFolder): Adoption {
+  const isNew = !folder.has('adopt.lock') || !folder.has('settings.json');
+  // The first value is in the .new file if the folder had a settings.json of its own.
+  const earlier = { ...folder.readJson('settings.json.new'), ...folder.readJson('settings.json') };
+  if (!(SETTING in earlier) && !isNew) return adoption;
+  const value = SETTING in earlier ? earlier[SETTING] : adoption.concurrency;
+  // First, so that no other line of the file depends on it for a comma.
+  return { ...adoption, settings: { [SETTING]: value, ...adoption.settings } };
+}
