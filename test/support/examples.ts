@@ -66,5 +66,7 @@ export function writeExamples(urlOf: (url: string) => string): {
       return { title: `${page}, example ${index + 1}`, language, code, file, prints };
     });
   });
+  // The guide to middleware uses the resource of the guide to tasks.
+  writeFileSync(join(folder, 'middleware', 'transaction.ts'), "export * from '../tasks/transaction.js';");
   return { folder, examples };
 }
