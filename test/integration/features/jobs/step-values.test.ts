@@ -22,7 +22,10 @@ async function twice(work: (task: TaskContext) => Promise<unknown>): Promise<unk
 
 describe.each<[string, <Result>(task: TaskContext, work: () => Promise<Result>) => Promise<Result>]>([
   ['a step', (task, work) => task.step('send', work)],
-  ['an item', async (task, work) => (await task.processWithCheckpoints([1], work, { collect: true })).results[0]!],
+  [
+    'an item',
+    async (task, work) => (await task.processWithCheckpoints([1], work, { collect: true })).results[0] as never,
+  ],
 ])('the result of %s', (_kind, stored) => {
   test('is the working result object of its send, also in a replay', async () => {
     let calls = 0;
@@ -62,10 +65,10 @@ test('steps, sleeps, calls and items whose names end in half an emoji run once',
   const child = shop.app.task('child', () => effects.push('call'));
   const seen = await twice(async (task) => [
     await task.step(`step ${half}`, () => effects.push('step')),
-    await task.sleep(`sleep ${half}`, 0.2),
+    await task.sleep(`sleep ${half}`, 0.2).then(() => 'slept'),
     await task.call(`call ${half}`, child.s()),
     (await task.processWithCheckpoints([{ id: half }], () => effects.push('item'), { collect: true })).results,
   ]);
   expect(effects).toEqual(['step', 'call', 'item']);
-  expect(seen).toEqual(Array.from({ length: 2 }, () => [1, undefined, 2, [3]]));
+  expect(seen).toEqual(Array.from({ length: 2 }, () => [1, 'slept', 2, [3]]));
 });

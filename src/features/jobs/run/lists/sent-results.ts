@@ -37,9 +37,9 @@ export class SentResults {
   *#pathsIn(value: unknown, stored: unknown, path: Path): Generator<Path> {
     if (!isObject(value) || !isObject(stored)) return;
     if (value instanceof EagerResult) (this.#eager ??= new Map()).set(value.id, value);
-    if (typeof value['asTuple'] === 'function') return yield path;
+    if (typeof value['asTuple'] === 'function') yield path;
     if (typeof value['toJSON'] === 'function') return;
-    const parts = value instanceof Map ? Object.fromEntries(value) : value;
+    const parts = value instanceof Map ? Object.fromEntries(value as Map<string, unknown>) : value;
     for (const [key, part] of Object.entries(stored)) yield* this.#pathsIn(parts[key], part, [...path, key]);
   }
 

@@ -85,7 +85,8 @@ describe.each<[string, Loop]>([
     for (const tables of [['users'], ['users', 'orders']])
       await run(async (task) => {
         const pool = await poolOf(task);
-        for (const table of tables) await task.step(table, () => pool(() => loop(task, (n) => seen.push(table + n))));
+        for (const table of tables)
+          await task.step(table, () => pool(() => loop(task, (n) => seen.push(`${table}${n}`))));
       });
     return seen;
   }
@@ -108,7 +109,9 @@ describe.each<[string, Loop]>([
     const seen: string[] = [];
     const both = (bind: <Work extends () => unknown>(work: Work) => Work) => (task: TaskContext) =>
       Promise.allSettled(
-        ['a', 'b'].map((name) => task.step(name, () => outside(bind(() => loop(task, (n) => seen.push(name + n)))))),
+        ['a', 'b'].map((name) =>
+          task.step(name, () => outside(bind(() => loop(task, (n) => seen.push(`${name}${n}`))))),
+        ),
       );
     await expect(run(both((work) => work))).rejects.toThrow('AsyncResource.bind()');
     await run(both((work) => AsyncResource.bind(work)));
@@ -145,14 +148,14 @@ describe('a step in the context of other code', () => {
 
   test('does not make the steps beside it repeat when it pauses', async () => {
     const run = newJob();
-    const paused = deferred<void>();
+    const paused = deferred();
     const first = run((task) =>
       Promise.all([
         outside(() => task.step('slow', () => paused.promise.then(() => setImmediate(1)))),
         outside(() =>
           setImmediate()
             .then(() => pause(task))
-            .then(() => task.step('next', fail).finally(paused.resolve)),
+            .then(() => task.step('next', fail).finally(() => paused.resolve())),
         ),
       ]),
     );
@@ -172,7 +175,7 @@ describe('a step in the context of other code', () => {
 
   test('is not deleted with the item whose context it has', async () => {
     const run = newJob();
-    const [pool, started] = [deferred<Pool>(), deferred<void>()];
+    const [pool, started] = [deferred<Pool>(), deferred()];
     const first = run((task) => {
       const send = () => task.step('send', () => (started.resolve(), setImmediate(7)));
       const each = (n: number) =>
