@@ -99,6 +99,8 @@ const ORDERS = `
   import { sql, transaction } from './transaction.js';
   await sql.unsafe(\`CREATE TABLE orders (id text UNIQUE DEFERRABLE INITIALLY DEFERRED);
     CREATE TABLE stock (items int CHECK (items >= 0)); INSERT INTO stock VALUES (5)\`);
+  // The driver prints PostgreSQL's notice for a rollback that follows a failed commit.
+  console.log = console.error;
   app.task('orders.ignore_errors', { bind: true }, async (task) => {
     const db = await task.resource(transaction);
     await db.unsafe('UPDATE stock SET items = -1').catch(() => undefined);
@@ -109,7 +111,7 @@ const ORDERS = `
     const result = await app.sendTask('orders.place', { kwargs });
     ends.push(await result.get({ timeout: 60 }).catch(({ message }) => /check|unique/.exec(message)?.[0] ?? message));
   }
-  console.log(JSON.stringify([ends, await sql\`SELECT id, items FROM orders, stock\`]));
+  process.stdout.write(JSON.stringify([ends, await sql\`SELECT id, items FROM orders, stock\`]));
   await worker.stop();
   await sql.end();`;
 

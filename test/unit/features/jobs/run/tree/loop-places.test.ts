@@ -155,7 +155,7 @@ describe('a step in the context of other code', () => {
         outside(() =>
           setImmediate()
             .then(() => pause(task))
-            .then(() => task.step('next', fail).finally(() => paused.resolve())),
+            .then(() => task.step('next', fail).finally(() => paused.resolve(undefined))),
         ),
       ]),
     );
@@ -177,7 +177,7 @@ describe('a step in the context of other code', () => {
     const run = newJob();
     const [pool, started] = [deferred<Pool>(), deferred()];
     const first = run((task) => {
-      const send = () => task.step('send', () => (started.resolve(), setImmediate(7)));
+      const send = () => task.step('send', () => (started.resolve(undefined), setImmediate(7)));
       const each = (n: number) =>
         n === 1 ? (pool.resolve(openPool()), started.promise) : pool.promise.then((queued) => queued(send)).then(fail);
       return task.processWithCheckpoints([1, 2], each, { concurrency: 2 });
