@@ -53,7 +53,7 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
         }),
       );
     });
-    app.task('order', { bind: true, job: true }, async (task) => {
+    app.task('refunded', { bind: true, job: true }, async (task) => {
       try {
         await task.step('ship', () => {
           if (task.request.headers['celeriac_resumes'] === undefined) throw new Error('the carrier is down');
@@ -366,7 +366,7 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
   });
 
   test('resuming a job asks before it repeats a step whose failure was handled', async () => {
-    const id = await api.manager.createJob('order');
+    const id = await api.manager.createJob('refunded');
     await until('the failure', async () => (await api.manager.getJob(id)).status === 'failed');
     await operator.open(`jobs/${id}`);
     await operator.act('Resume', 'keeps its finished steps', async (dialog) => {
