@@ -88,7 +88,10 @@ test('in the transaction example, an error in the handler or the commit fails th
   const { hostname, port, username, password } = new URL(await server.create('shop'));
   const login = { PGUSER: username, PGPASSWORD: decodeURIComponent(password) };
   const printed = await output(ORDERS, { PGHOST: hostname, PGPORT: port, PGDATABASE: 'shop', ...login });
-  expect(printed).toEqual([['the transaction was rolled back', 'A1', 'check', 'unique'], [{ id: 'A1', items: 3 }]]);
+  expect(printed).toEqual([
+    ['Error: the transaction was rolled back', 'A1', 'check', 'unique'],
+    [{ id: 'A1', items: 3 }],
+  ]);
 }, 600_000);
 
 /** The second order fails in a statement, and the third at its commit. */
