@@ -13,8 +13,8 @@ import { nested } from './nesting.ts';
 interface Part {
   readonly task: string;
   args: readonly unknown[];
-  kwargs: Record<string, unknown>;
-  readonly options: Readonly<Record<string, unknown>>;
+  readonly kwargs: Readonly<Record<string, unknown>>;
+  readonly options: Record<string, unknown>;
   readonly subtaskType: string | null;
   readonly immutable: boolean;
   readonly app: CanvasApp | undefined;
@@ -44,7 +44,11 @@ function visit(part: Part, supplied: number | null): void {
 
 function visitTask(part: Part, supplied: number | null): void {
   if (!hasUndefined(part.args)) return;
-  Object.assign(part, withDefaults(part, part.app?.canvas.parametersOf?.(part.task) ?? [], supplied));
+  const own = part.options['headers'];
+  const call = { args: part.args, ...(isObjectNotArray(own) && { headers: own }) };
+  const { args, headers } = withDefaults(call, part.app?.canvas.parametersOf?.(part.task) ?? [], supplied);
+  part.args = args;
+  if (headers !== undefined) part.options['headers'] = headers;
 }
 
 function isPart(value: unknown): value is Part {

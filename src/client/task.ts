@@ -11,6 +11,7 @@ import { chunks, signature, xmap, xstarmap, type SignatureOptions } from '../can
 import type { Chunks, ItemMap } from '../canvas/maps.ts';
 import type { TaskSignature } from '../canvas/signature.ts';
 import type { Config } from '../config/config.ts';
+import { restoreOmitted } from '../protocol/omitted.ts';
 import { argsWithDefaults, withDefaults } from '../tasks/arguments/defaults.ts';
 import { withInputAsKeywords } from '../tasks/input-keywords.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
@@ -136,10 +137,9 @@ export class Task<
     }
     checkEagerOptions(options);
     const serializer = options.serializer ?? definition.options.serializer ?? taskSerializer;
-    const call = { args: (options.args ?? []) as unknown[], kwargs: options.kwargs ?? {} };
-    const { args, kwargs } = withDefaults(call, definition.parameters);
-    const sent = encodeArguments(() => roundTripArguments(args, kwargs, serializer));
-    return this.#ports.applyEagerly(definition, { ...options, ...sent });
+    const call = withDefaults({ args: (options.args ?? []) as unknown[] }, definition.parameters);
+    const { args, kwargs } = encodeArguments(() => roundTripArguments(call.args, options.kwargs ?? {}, serializer));
+    return this.#ports.applyEagerly(definition, { ...options, args: restoreOmitted(args, call.headers), kwargs });
   }
 
   /**

@@ -18,7 +18,7 @@ import { isJobId } from './job.ts';
 import type { JobReader } from './reader.ts';
 import { optionsOfTask, shownArguments } from '../features/jobs/store/resumes/send-again.ts';
 import { checkArguments, messageOf } from './sending.ts';
-import { hasUndefined, withDefaults } from '../tasks/arguments/defaults.ts';
+import { withDefaults } from '../tasks/arguments/defaults.ts';
 import { withInputAsKeywords } from '../tasks/input-keywords.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
@@ -67,14 +67,15 @@ export async function createJob(
   const written = { args: given.args ?? [], kwargs: given.kwargs ?? {} };
   const typed = own === undefined ? written : withInputAsKeywords(own, written);
   await checkArguments(definition, typed.args, typed.kwargs);
-  const call = hasUndefined(typed.args) ? withDefaults(typed, definition?.parameters ?? []) : typed;
+  const headers = { ...withPassedHeaders(app.config, given.headers), [METADATA_HEADER]: metadata };
   const priority = given.priority ?? priorityIn(metadata);
   const sendOptions: SendOptions = {
     ...optionsOfTask(app, definition),
     ...definedOnly(given),
-    ...call,
+    ...typed,
     ...(priority === undefined ? {} : { priority }),
-    headers: { ...withPassedHeaders(app.config, given.headers), [METADATA_HEADER]: metadata },
+    headers,
+    ...withDefaults({ args: typed.args, headers }, definition?.parameters ?? []),
     taskId: id,
   };
   const etaMs = startTimeOf(checkedOptions(given));

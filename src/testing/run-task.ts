@@ -31,6 +31,7 @@ import { storeError } from '../features/jobs/run/outcomes/stored-error.ts';
 import { STANDARD_KEYS } from '../features/jobs/store/format/keys.ts';
 import { VersionedProgress } from '../features/jobs/run/journal/versioned-progress.ts';
 import { count, describe } from '../tasks/options/row.ts';
+import { restoreOmitted } from '../protocol/omitted.ts';
 import { withDefaults } from '../tasks/arguments/defaults.ts';
 import { Interruptions } from './interruptions.ts';
 import { withInputAsKeywords } from '../tasks/input-keywords.ts';
@@ -266,13 +267,13 @@ function argumentsOf(
   // Signing changes no value, and a test should not need the keys.
   const format = serializer === 'auth' ? 'json' : serializer;
   try {
-    const sent = withDefaults({ args, kwargs }, definition.parameters);
-    const { doubles, ...received } = refuseEmptied(() => receivedArguments(sent.args, sent.kwargs, format));
+    const sent = withDefaults({ args }, definition.parameters);
+    const { doubles, ...received } = refuseEmptied(() => receivedArguments(sent.args, kwargs, format));
     if (doubles.length > 0)
       warn(
         `runTask passes ${doubles.join(', ')} to ${definition.name} without serializing. A worker receives only data, without functions or classes.`,
       );
-    return received;
+    return { ...received, args: restoreOmitted(received.args, sent.headers) };
   } catch (error) {
     if (!(error instanceof EncodeError)) throw error;
     // Such a test can be right: a worker calls an errback directly, with an Error.

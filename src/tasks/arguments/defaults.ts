@@ -1,12 +1,11 @@
 /** Lets `undefined` select a parameter's default, as in a JavaScript call. A message would turn it into null. */
-import { snakeCase } from '../../util/values/snake-case.ts';
+import { withOmitted } from '../../protocol/omitted.ts';
 import type { Args, Kwargs } from './binding.ts';
 import type { Parameter } from './parameters.ts';
-import { boundName } from './spelling.ts';
 
 interface Call {
   readonly args: Args;
-  readonly kwargs: Kwargs;
+  readonly headers?: Kwargs;
 }
 
 export function hasUndefined(args: unknown): args is Args {
@@ -14,30 +13,27 @@ export function hasUndefined(args: unknown): args is Args {
 }
 
 /**
- * Returns a call in which each `undefined` selects its parameter's default. A default that only the handler can compute
- * is left out, and the arguments after it become keywords.
+ * Returns a call in which each `undefined` selects its parameter's default. One that only the handler can compute is
+ * marked in the headers.
  *
  * @param supplied - the number of arguments that will be prepended, such as the previous result in a chain, or null if
  * that is not known yet.
  */
 export function withDefaults(call: Call, parameters: readonly Parameter[], supplied: number | null = 0): Call {
   const args = argsWithDefaults(call.args, parameters, supplied);
-  const own = parametersOf(call.args, parameters, supplied);
-  const gap = own.findIndex(({ required }, at) => !required && at < args.length && args[at] === undefined);
-  const moved = gap === -1 ? [] : own.slice(gap, args.length);
-  const taken = Object.keys(call.kwargs).map((keyword) => boundName(parameters, keyword));
-  const isNamed = ({ name, isMinified }: Parameter): boolean => isMinified !== true && !taken.includes(name);
-  if (moved.length < args.length - gap || !moved.every(isNamed)) return { args, kwargs: call.kwargs };
-  const keywords = moved.flatMap(({ name, required }, at) => {
-    const value = args[gap + at];
-    return value === undefined && !required ? [] : [[keywordOf(name, parameters), value ?? null] as const];
-  });
-  return { args: args.slice(0, gap), kwargs: { ...Object.fromEntries(keywords), ...call.kwargs } };
+  const omitted = omittedIn(args, parameters, supplied);
+  return omitted.length === 0 ? { args } : { args, headers: withOmitted(call.headers, omitted) };
+}
+
+/** Returns the positions, counted from the end, at which `undefined` stands for an optional parameter. */
+export function omittedIn(args: Args, parameters: readonly Parameter[], supplied: number | null = 0): number[] {
+  const own = parametersOf(args, parameters, supplied);
+  return args.flatMap((value, at) => (value === undefined && own[at]?.required === false ? [at - args.length] : []));
 }
 
 /**
- * The part of `withDefaults` that needs no keywords: it omits `undefined` at the end, and elsewhere writes a default
- * that is a literal. That also works for an item of `starmap`, before a rest parameter, and in minified code.
+ * The part of `withDefaults` that needs no header: it omits `undefined` at the end, and elsewhere writes a default
+ * that is a literal. That also works for an item of `starmap`, and for a worker in Python.
  */
 export function argsWithDefaults(args: Args, parameters: readonly Parameter[], supplied: number | null = 0): Args {
   if (!hasUndefined(args)) return args;
@@ -67,9 +63,4 @@ function parametersOf(args: Args, parameters: readonly Parameter[], supplied: nu
   if (supplied !== null) return namedOf(parameters).slice(supplied);
   const isComplete = args.length === parameters.length && namedOf(parameters).length === parameters.length;
   return isComplete ? [...parameters] : [];
-}
-
-/** Prefers Python's spelling, because a Python worker may run the task too. */
-function keywordOf(name: string, parameters: readonly Parameter[]): string {
-  return boundName(parameters, snakeCase(name)) === name ? snakeCase(name) : name;
 }

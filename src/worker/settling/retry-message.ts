@@ -23,6 +23,7 @@ import type { ReceivedEventHeaders } from '../reporting/task-events.ts';
 import { CALL_HEADER, nextAttempt } from '../../protocol/origin.ts';
 import { verbatimArguments } from '../../protocol/forwarding.ts';
 import { keepVerbatim } from '../../protocol/serializers/verbatim.ts';
+import { withOmitted } from '../../protocol/omitted.ts';
 import { openWaitsOf } from '../../protocol/waits.ts';
 
 /** @returns the headers of the next attempt that a `task-received` event needs. */
@@ -49,6 +50,10 @@ export async function sendRetry(
   // These stay even if the retry has headers of its own.
   const call =
     custom[CALL_HEADER] === undefined ? {} : { [CALL_HEADER]: custom[CALL_HEADER], [SEND_MARK]: markOf(custom) };
+  const nextHeaders =
+    options.headers === undefined
+      ? custom
+      : { ...withPassedHeaders(config, keepVerbatim(options.headers, custom)), ...call };
   const message = buildTaskMessage({
     // Producers hide sensitive arguments from logs by setting their own `argsrepr` or `kwargsrepr`. Copy such a value,
     // because null would generate a new one that shows the real arguments.
@@ -81,10 +86,7 @@ export async function sendRetry(
     errbacks: body.embed.errbacks,
     chain: body.embed.chain,
     chord: body.embed.chord,
-    headers:
-      options.headers === undefined
-        ? custom
-        : { ...withPassedHeaders(config, keepVerbatim(options.headers, custom)), ...call },
+    headers: plan.omitted === undefined ? nextHeaders : withOmitted(nextHeaders, plan.omitted),
     replyTo: typeof envelope.properties['reply_to'] === 'string' ? envelope.properties['reply_to'] : '',
     // Celery's retry messages also have `origin` as a message property. Unlike the header above, it stays null if the
     // producer sent no origin, as in protocol 1.

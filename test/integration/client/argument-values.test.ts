@@ -18,6 +18,7 @@ import {
 } from '../../../src/index.ts';
 import { runTask, startTestWorker } from '../../../src/testing/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
+import { until as waitUntil } from '../../support/until.ts';
 
 const server = useRedis();
 const app = new Celeriac('worker', { acceptContent: ['json', 'pickle'] });
@@ -36,6 +37,31 @@ const purgeAgain = app.task('purgeAgain', { bind: true }, (task, table: string, 
   if (task.request.retries === 0) throw task.retry({ args: [table, undefined, true], countdown: 0 });
   return [30, until, isVerbose];
 });
+const NEXT = {
+  kwargs: { kwargs: { page: 1 } },
+  headers: { headers: { tenant: 'a' } },
+  nothing: {},
+  null: { args: ['null', null, true] },
+};
+const sync = app.task(
+  'sync',
+  { bind: true },
+  (task, next: keyof typeof NEXT, since: string | null = String(next), isDry = false, page = 0) => {
+    if (task.request.retries === 0) throw task.retry({ ...NEXT[next], countdown: 0 });
+    return [since, isDry, page];
+  },
+);
+const forward = app.task('forward', { bind: true }, (task, _table: string, _days = 1, _until = Date(), _all = false) =>
+  task.replace(app.signature('purge', { args: task.request.args })),
+);
+const paused = app.task(
+  'paused',
+  { bind: true, job: true },
+  async (task, table: string, until = table, isAll = false) => {
+    await task.waitFor('go');
+    return [until, isAll];
+  },
+);
 const catalog = taskCatalog({ resize });
 let web: Celeriac;
 
@@ -78,6 +104,29 @@ test.each<[string, () => Promise<ResultBase>]>([
   ['a job', async () => app.asyncResult(await autoClose(new JobManager(app)).createJob(purge, { args: [...GAPS] }))],
 ])('undefined in the middle gives the default with %s', async (_, send) => {
   expect(await get(send())).toEqual([30, 'logs', true]);
+});
+
+test.each<[keyof typeof NEXT, unknown[]]>([
+  ['kwargs', ['kwargs', true, 1]],
+  ['headers', ['headers', true, 0]],
+  ['nothing', ['nothing', true, 0]],
+  ['null', [null, true, 0]],
+])('the arguments after an undefined stay in their places in a retry that passes %s', async (next, expected) => {
+  expect(await get(sync.delay(next, undefined, true))).toEqual(expected);
+});
+
+test('request.args passes an undefined on, with the arguments after it', async () => {
+  expect(await get(forward.delay('logs', 30, undefined, true))).toEqual([30, 'logs', true]);
+});
+
+test('undefined in the middle gives the default after a resume', async () => {
+  const manager = autoClose(new JobManager(app));
+  const id = await manager.createJob(paused, { args: ['logs', undefined, true] });
+  await manager.pauseJob(id);
+  await waitUntil('the pause', async () => (await manager.getJob(id)).status === 'paused');
+  const resumed = await manager.resumeJob(id);
+  await manager.sendToJob(resumed, 'go', 1);
+  expect(await app.asyncResult(resumed).get({ timeout: 30 })).toEqual(['logs', true]);
 });
 
 test('undefined in the middle gives the default in runTask, and a literal one in starmap', async () => {

@@ -1,5 +1,6 @@
 /** The arguments with which a run has started. Its request does not serve, because the handler may change that. */
 import { argumentsWithoutJob, RESUMES_HEADER } from '../../../protocol/job-message.ts';
+import { restoreOmitted } from '../../../protocol/omitted.ts';
 import { dumps, loads } from '../../../protocol/serializers/json.ts';
 import { orderedNames, type Parameter } from '../../../tasks/arguments/parameters.ts';
 import { boundName } from '../../../tasks/arguments/spelling.ts';
@@ -22,7 +23,10 @@ export class StartArguments {
   }
 
   async read(): Promise<Arguments> {
-    return this.#copy ?? readCall((this.#task.app as { config: CallConfig }).config, partsOf(this.#task).raw as string);
+    if (this.#copy !== undefined) return this.#copy;
+    const { config } = this.#task.app as { config: CallConfig };
+    const { args, kwargs, headers } = await readCall(config, partsOf(this.#task).raw as string);
+    return { args: restoreOmitted(args, headers), kwargs };
   }
 
   async differFromRetry(plan: Pick<RetryPlan, 'args' | 'kwargs'> = { args: null, kwargs: null }): Promise<boolean> {
@@ -58,7 +62,8 @@ export class StartArguments {
 
 function copyOf({ args, kwargs }: Arguments): Arguments {
   try {
-    return loads(dumps({ args, kwargs })) as Arguments;
+    const copy = loads(dumps({ args, kwargs })) as Arguments;
+    return { ...copy, args: copy.args.map((value, at) => (args[at] === undefined ? undefined : value)) };
   } catch {
     return { args: [...args], kwargs: { ...kwargs } }; // Pickle and YAML carry values that JSON cannot.
   }
