@@ -1,12 +1,15 @@
 /** The arguments with which a run has started. Its request does not serve, because the handler may change that. */
+import { isDeepStrictEqual } from 'node:util';
 import { argumentsWithoutJob, RESUMES_HEADER } from '../../../protocol/job-message.ts';
 import { restoreOmitted } from '../../../protocol/omitted.ts';
 import { dumps, loads } from '../../../protocol/serializers/json.ts';
+import { refuseEmptied } from '../../../protocol/values/encodable.ts';
 import { orderedNames, type Parameter } from '../../../tasks/arguments/parameters.ts';
 import { boundName } from '../../../tasks/arguments/spelling.ts';
 import { partsOf, type TaskContext } from '../../../tasks/context/context.ts';
 import type { RetryPlan } from '../../../tasks/outcome/predicates.ts';
 import { nextArguments, type Arguments } from '../../../tasks/retry.ts';
+import type { TaskDefinition } from '../../../tasks/task.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { digestOf, readCall, type CallConfig } from '../store/format/call.ts';
 import { isCallOf } from './replacement.ts';
@@ -40,19 +43,46 @@ export class StartArguments {
   }
 
   async #differFrom(next: Arguments): Promise<boolean> {
-    return this.#digestOf(next) !== this.#digestOf(await this.read());
+    const start = await this.read();
+    if (this.#digestOf(next) === this.#digestOf(start)) return false;
+    // The schema may drop a keyword that the handler reads from its request.
+    const declared = orderedNames(this.#parameters);
+    if (this.#digestOf(next, declared) !== this.#digestOf(start, declared)) return true;
+    return !(await this.#giveSameInput(start, copyOf(next)));
   }
 
-  /** The same whether an argument is passed by position or by name, and whether a UUID has its type or is a string. */
-  #digestOf({ args, kwargs }: Arguments): string {
+  /** Returns true if the task has a schema that turns both into the same input, as by filling in a default. */
+  async #giveSameInput(...calls: [Arguments, Arguments]): Promise<boolean> {
+    const { kind, bind } = partsOf(this.#task).task as Partial<TaskDefinition>;
+    if (kind !== 'schema' || bind === undefined) return false;
+    const { request } = this.#task;
+    try {
+      const [start, next] = await Promise.all(
+        asText(calls).map(async ({ args, kwargs }) => bind(args, kwargs, request.headers, request)),
+      );
+      // Instances with only private fields would all be equal, so this throws for them.
+      refuseEmptied(() => dumps(start));
+      return isDeepStrictEqual(start, next);
+    } catch {
+      return false;
+    }
+  }
+
+  /**
+   * The same whether an argument is passed by position or by name, whether a literal default is written out, and whether
+   * a UUID has its type or is a string.
+   */
+  #digestOf({ args, kwargs }: Arguments, ignored: readonly string[] = []): string {
     const parameters = this.#parameters;
     const names = orderedNames(parameters);
     const keywords = Object.entries(argumentsWithoutJob(kwargs, () => false, this.#task.request.headers));
+    const isDefault = (name: string, value: unknown): boolean =>
+      value === undefined || isDeepStrictEqual(value, parameters.find((each) => each.name === name)?.literal);
     const named = [
       ...args.map((value, index) => [names[index] || String(index), value] as const),
       ...keywords.map(([keyword, value]) => [boundName(parameters, keyword), value] as const),
-    ];
-    return digestOf(asText(named.filter(([, value]) => value !== undefined).sort(([a], [b]) => (a < b ? -1 : 1))));
+    ].filter(([name, value]) => !ignored.includes(name) && !isDefault(name, value));
+    return digestOf(asText(named.sort(([a], [b]) => (a < b ? -1 : 1))));
   }
 
   get #parameters(): readonly Parameter[] {

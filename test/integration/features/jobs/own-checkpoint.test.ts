@@ -1,6 +1,7 @@
 /** The handler's own checkpoint: who may write it, how long a position lasts, and which arguments it belongs to. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
+import { z } from 'zod';
 import { Ignore, type TaskContext } from '../../../../src/index.ts';
 import { useRedis } from '../../../support/fixture.ts';
 import { openShop } from '../../../support/shop.ts';
@@ -294,6 +295,32 @@ describe('other arguments', () => {
     ['a replacement by the same call', [replace(undefined, [{ name: 'a' }])], position],
   ])('get the right position from %s', async (_name, actions, loaded) => {
     expect(await play([[save(position), ...actions], [load]])).toEqual(loaded);
+  });
+
+  describe('that only write out a default', () => {
+    const once = async (task: TaskContext, next: object) => {
+      const first = await task.step('first', () => task.request.retries);
+      if (task.request.retries === 0) throw retry(task, next);
+      return first;
+    };
+    const options = { bind: true, job: true } as const;
+
+    test('are the same if it is a literal', async () => {
+      const job = shop.app.task('literal', options, (task, id: number, size = 10) => once(task, { args: [id, size] }));
+      await shop.start();
+      expect(await (await job.delay(1)).get()).toBe(0);
+    });
+
+    test('are the same if a schema has filled it in, unlike with another value or an undeclared keyword', async () => {
+      const changes = [{}, { size: 20 }, { page: 2 }];
+      const schema = z.object({ at: z.number(), size: z.number().default(10) });
+      const job = shop.app.task('schema', { ...options, args: schema }, (task, input) =>
+        once(task, { kwargs: { ...input, ...changes[input.at] } }),
+      );
+      await shop.start();
+      expect(await (await job.delay({ at: 0 })).get()).toBe(0);
+      for (const at of [1, 2]) await expect((await job.delay({ at })).get()).rejects.toThrow('changes the arguments');
+    });
   });
 
   test.each([
