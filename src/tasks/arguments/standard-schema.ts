@@ -43,5 +43,10 @@ export function schemaKeys(schema: StandardSchema): readonly string[] | null {
     const shape: unknown = Reflect.get(schema, property);
     if (typeof shape === 'object' && shape !== null) return Object.keys(shape);
   }
-  return null;
+  // zod's `.readonly()`, `.optional()` and `.default()` wrap an object. So does `.catch()`, but it accepts any input, so
+  // the whole input from a chain would pass for the first field.
+  const wrapper = Reflect.get(schema, '_def') as { innerType?: unknown; catchValue?: unknown } | undefined;
+  return isStandardSchema(wrapper?.innerType) && wrapper.catchValue === undefined
+    ? schemaKeys(wrapper.innerType)
+    : null;
 }

@@ -49,6 +49,14 @@ describe('a schema builds one input object from the arguments', () => {
     expect(compileSchema('t', 't', z.record(z.string(), z.number()), { params: [] })([{ y: 1 }], {})).toEqual({ y: 1 });
   });
 
+  test('using the keys of a wrapped object, unless the wrapper accepts any input', () => {
+    const object = z.object({ to: z.string(), dryRun: z.boolean() });
+    const fallback = { to: '', dryRun: false };
+    for (const wrapped of [object.readonly(), object.optional(), object.default(fallback).readonly()])
+      expect(compileSchema('t', 't', wrapped)(['a'], { dry_run: true })).toEqual({ to: 'a', dryRun: true });
+    expect(() => compileSchema('t', 't', object.catch(fallback))).toThrow('does not list its fields');
+  });
+
   test('and applies its transforms', () => {
     const doubled = compileSchema('t', 't', z.object({ x: z.coerce.number().transform((x) => x * 2) }));
     expect(doubled(['21'], {})).toEqual({ x: 42 });
