@@ -137,7 +137,7 @@ export class Task<
     }
     checkEagerOptions(options);
     const serializer = options.serializer ?? definition.options.serializer ?? taskSerializer;
-    const call = withDefaults({ args: (options.args ?? []) as unknown[] }, definition.parameters);
+    const call = withDefaults({ args: options.args ?? [] }, definition.parameters);
     const { args, kwargs } = encodeArguments(() => roundTripArguments(call.args, options.kwargs ?? {}, serializer));
     return this.#ports.applyEagerly(definition, { ...options, args: restoreOmitted(args, call.headers), kwargs });
   }

@@ -46,7 +46,7 @@ const NEXT = {
 const sync = app.task(
   'sync',
   { bind: true },
-  (task, next: keyof typeof NEXT, since: string | null = String(next), isDry = false, page = 0) => {
+  (task, next: keyof typeof NEXT, since: string | null = next, isDry = false, page = 0) => {
     if (task.request.retries === 0) throw task.retry({ ...NEXT[next], countdown: 0 });
     return [since, isDry, page];
   },
