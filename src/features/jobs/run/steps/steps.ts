@@ -322,7 +322,7 @@ export class Steps {
 
   /**
    * Returns the interruption that keeps a block from finishing. The handler itself may catch its
-   * soft time limit (../run-stop.ts). A plain task without steps ends with its last retry, and not its first (asked-retry.ts).
+   * soft time limit (../run-stop.ts). A plain task without steps ends with its last retry, and not its first (tasks/context/asked-retry.ts).
    */
   #interruptionOf(block: Block): unknown {
     const { interruption } = block;
