@@ -215,7 +215,7 @@ describe('docs/reference/values.md', () => {
 describe('docs/reference/compat.md', () => {
   test('lists the settings that nothing reads yet, and no others', () => {
     const code = filesBelow('src', /\.ts$/)
-      .filter((file) => !file.startsWith(join('src', 'config')) || file === join('src', 'config', 'zone.ts'))
+      .filter((file) => !file.startsWith(join('src', 'config')) || /\b(?:zone|required-variables)\.ts$/.test(file))
       .map((file) => read(file).replace(/\/\*[^]*?\*\/|\/\/.*/g, ''))
       .join('\n');
     const unread = SETTING_NAMES.filter((name) => {

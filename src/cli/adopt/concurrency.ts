@@ -2,17 +2,10 @@
  * Keeps Python's concurrency. A task that is safe at two calls at once can write duplicates at celeriac's default of 100.
  * The value is the user's to tune, so `--check` does not compare it.
  */
-import { concurrency, readLenient } from '../../config/kinds.ts';
 import type { AdoptedFolder } from './folder.ts';
 import type { Adoption } from './settings.ts';
 
 const SETTING = 'worker_concurrency';
-
-/** Returns how many tasks a Python worker with these settings runs at once. */
-export function pythonConcurrency(settings: Adoption['settings']): number | 'cores' {
-  if (/\bsolo\b/u.test(JSON.stringify(settings['worker_pool'] ?? ''))) return 1;
-  return readLenient(concurrency, settings[SETTING] ?? null) ?? 'cores';
-}
 
 /** Adds Python's concurrency to the settings of a new folder. Any other keeps the value that it has, or its lack of one. */
 export function withConcurrency(adoption: Adoption, folder: AdoptedFolder): Adoption {

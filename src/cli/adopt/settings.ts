@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Routes } from '../../client/routes.ts';
 import { checkSetting, isDefault } from '../../config/check.ts';
+import { concurrency, readLenient } from '../../config/kinds.ts';
 import type { Row } from '../../config/row.ts';
 import { camelCase, environmentVariable, SETTINGS, type SettingName } from '../../config/table.ts';
 import { ConfigError } from '../../errors.ts';
@@ -12,7 +13,6 @@ import { resolveTaskOptions } from '../../tasks/options/table.ts';
 import { inCamelCase, isSharedOption } from '../../tasks/python-tasks.ts';
 import { maskSecrets } from '../../util/values/masked-url.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
-import { pythonConcurrency } from './concurrency.ts';
 import { pythonObjectsIn, type Finding, type PythonApp, type PythonTask } from './python-app.ts';
 import { examineServers } from './servers.ts';
 import { effectiveSettings, uncallableTasks } from './versions.ts';
@@ -274,4 +274,10 @@ function validationError(check: () => unknown): string | undefined {
     if (error instanceof ConfigError) return error.message;
     throw error;
   }
+}
+
+/** Returns how many tasks a Python worker with these settings runs at once. */
+function pythonConcurrency(settings: Adoption['settings']): number | 'cores' {
+  if (/\bsolo\b/u.test(JSON.stringify(settings['worker_pool'] ?? ''))) return 1;
+  return readLenient(concurrency, settings['worker_concurrency'] ?? null) ?? 'cores';
 }
