@@ -40,6 +40,11 @@ export interface SnoozeOptions {
    * @defaultValue false
    */
   readonly postponeLimit?: boolean;
+  /**
+   * Whether the next run goes on from the checkpoint and steps, or starts anew. If there are any, a snooze after a change to the
+   * arguments fails its task without this option.
+   */
+  readonly checkpoint?: 'keep' | 'clear';
 }
 
 /** Send options that a retry can override. */

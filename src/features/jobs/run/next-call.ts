@@ -1,5 +1,5 @@
 /**
- * Ties a position to its arguments. A retry or replacement for the next page would otherwise skip the rows that were finished on
+ * Ties a position to its arguments. A retry, snooze or replacement for the next page would otherwise skip the rows that were finished on
  * this one. But one with a new token must keep its steps, so only the handler can say which is meant.
  */
 import type { StoredProgress } from '../../../backend/progress.ts';
@@ -18,12 +18,12 @@ import { StartArguments } from './start-arguments.ts';
 import { asText } from '../../../protocol/values/as-text.ts';
 
 const RETRY_REFUSED =
-  "the retry changes the arguments, but would inherit the saved position or steps, and so could skip work. Add checkpoint: 'keep' to go on from there, or checkpoint: 'clear' to start anew";
+  "has other arguments than this run began with (a change in place counts), but would inherit the saved position or steps, and so could skip work. Add the option checkpoint: 'keep' to go on from there, or checkpoint: 'clear' to start anew";
 const REPLACEMENT_REFUSED =
   "the replacement has another task or other arguments, but would inherit the saved position, and so could skip work. Call replace(signature, { checkpoint: 'keep' }) to go on from there, or with checkpoint: 'clear' to start anew";
 const STEPS_NOT_KEPT = "a replacement cannot keep steps. Use retry({ args, checkpoint: 'keep' })";
 const RESTORED =
-  'it has changed its arguments, but a snooze or an automatic retry gets those that its position or steps belong to. To pass on a change, call task.retry() with the option checkpoint';
+  'it has changed its arguments, but an automatic retry gets those that its position or steps belong to. To pass on a change, call task.retry() with the option checkpoint';
 
 /** The fields of a finished step, a loop and an open wait. */
 const WORK_PREFIXES = [RESULT_PREFIX, LOOP_PREFIX, NOTE_PREFIXES.wait];
@@ -58,13 +58,12 @@ export class NextCall {
     if (!isRetry(error)) return partsOf(this.#task).task.options.autoretryFor?.length ? this.#restore() : undefined;
     const { plan, exc } = error;
     if (exc == null && plan.checkpoint === undefined) await checkpoint.beforeNewPass();
-    if (plan.snooze !== undefined) return this.#restore();
     const isChanged = await this.#arguments.differFromRetry(plan);
     if (isChanged) stop.throwIfGoneOn();
     if (plan.checkpoint === 'clear') return checkpoint.clear();
     if (!isChanged || plan.checkpoint === 'keep') return;
     await checkpoint.beforeOtherArguments();
-    if (await this.#hasSavedWork()) throw refusal(RETRY_REFUSED);
+    if (await this.#hasSavedWork()) throw refusal(`the ${plan.snooze ? 'snooze' : 'retry'} ${RETRY_REFUSED}`);
   }
 
   /**
@@ -91,7 +90,7 @@ export class NextCall {
     return this.#ports.progress.isUsed || this.#ports.checkpoint.mayBeInherited;
   }
 
-  /** A snooze or an automatic retry cannot say what changed arguments mean, so it gets those that the position belongs to. */
+  /** An automatic retry cannot say what changed arguments mean, so it gets those that the position belongs to. */
   async #restore(): Promise<void> {
     if (!(await this.#arguments.differFromRetry()) || !(await this.#hasSavedWork())) return;
     const { args, kwargs } = asText(await this.#arguments.read());

@@ -89,7 +89,7 @@ test('a snooze runs all calls again, and each keeps its own retry count', async 
   expect(isRefusing).toBe(false);
   // The unknown option is reported once for the batch, not for each call.
   expect(lines.filter((line) => line.includes('snooze()'))).toEqual([
-    'WARNING Task limited: snooze() ignores an option: it knows only { postponeLimit: true }',
+    'WARNING Task limited: snooze() ignores an option: it knows only postponeLimit and checkpoint',
   ]);
 });
 

@@ -264,6 +264,7 @@ describe('other arguments', () => {
     (task: TaskContext) =>
       task.replace(shop.app.signature(task.name, { args: next }), checkpoint && { checkpoint });
   const change = (task: TaskContext) => Object.assign(task.local['table'] as object, args[0]);
+  const snooze = (checkpoint?: 'keep' | 'clear') => (task: TaskContext) => task.snooze(0, checkpoint && { checkpoint });
   const table = (task: TaskContext) => task.local['table'];
 
   test.each<[string, Action[][]]>([
@@ -280,6 +281,7 @@ describe('other arguments', () => {
       ],
     ],
     ['a retry after the save of an earlier run', [[save(position), retry], [retryWith({ args })]]],
+    ['a snooze after a change in place', [[step, change, snooze()]]],
     ['a replacement after a save', [[save(position), replace()]]],
   ])('fail the job in %s', async (_name, runs) => {
     await expect(play(runs)).rejects.toThrow(/checkpoint: 'keep'.*checkpoint: 'clear'/u);
@@ -290,6 +292,9 @@ describe('other arguments', () => {
     ['a retry that clears it', [retryWith({ args, checkpoint: 'clear' })], null],
     ['a retry after clear()', [clear, retryWith({ args })], null],
     ['a retry that names the same arguments', [retryWith({ kwargs: { table: { name: 'a' } } })], position],
+    ['a snooze that keeps it', [change, snooze('keep')], position],
+    ['a snooze that clears it', [change, snooze('clear')], null],
+    ['a snooze without a change', [snooze()], position],
     ['a replacement that keeps it', [replace('keep')], position],
     ['a replacement that clears it', [replace('clear')], null],
     ['a replacement by the same call', [replace(undefined, [{ name: 'a' }])], position],
@@ -348,11 +353,21 @@ describe('other arguments', () => {
   });
 
   test.each([
-    ['a snooze', (task: TaskContext) => task.snooze(0)],
-    ['an automatic retry', fail],
-  ])('do not reach %s, which warns', async (_name, stop) => {
+    ['keep', 'a'],
+    ['clear', 'b'],
+  ] as const)('reach the runs after a snooze with %s, which get the step result %s', async (choice, result) => {
+    const both = async (task: TaskContext) => [table(task), await step(task)];
+    expect(await play([[step, change, snooze(choice)], [fail], [both]])).toEqual([args[0], result]);
+  });
+
+  test('need no option in a suspension, which repeats the call', async () => {
+    const sleep = (task: TaskContext) => task.sleep('nap', 1.5);
+    expect(await play([[step, change, sleep], [table]])).toEqual({ name: 'a' });
+  });
+
+  test('do not reach an automatic retry, which warns', async () => {
     const options = { autoretryFor: [Error], defaultRetryDelay: 0 };
-    expect(await play([[step, change, stop], [table]], options)).toEqual({ name: 'a' });
+    expect(await play([[step, change, fail], [table]], options)).toEqual({ name: 'a' });
     expect(shop.warnings()).toEqual([expect.stringContaining('it has changed its arguments')]);
   });
 
