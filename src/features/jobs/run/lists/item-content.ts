@@ -1,6 +1,7 @@
 /** Describes what an item contains, so that a later run can tell whether it has the same item. */
 import { createHash } from 'node:crypto';
-import { dumps } from '../../../../protocol/serializers/json.ts';
+import { dumps, loads } from '../../../../protocol/serializers/json.ts';
+import { withSortedKeys } from '../../../../util/values/sorted-keys.ts';
 
 /** The hashes of the objects that a list has seen, from before their callbacks could change them. */
 export type SeenContents = WeakMap<object, string | null>;
@@ -23,10 +24,11 @@ export function contentOf(value: unknown, seen: SeenContents): string | null {
 
 function textOf(value: object): string {
   try {
-    return dumps(value);
+    // Only the JSON shows the keys of a Map, an instance or a `toJSON`.
+    return dumps(withSortedKeys(loads(dumps(value))));
   } catch {
     // A row with a function, a Set or a reference to its parent still has its plain columns.
     const columns = Object.entries(value).filter(([, column]) => Object(column) !== column);
-    return JSON.stringify(Object.fromEntries(columns.map(([name, column]) => [name, String(column)])));
+    return JSON.stringify(withSortedKeys(Object.fromEntries(columns.map(([name, column]) => [name, String(column)]))));
   }
 }

@@ -16,7 +16,7 @@ const QUEUE_ADVICE =
   'If a queue or pool calls it, wrap that callback in AsyncResource.bind() of node:async_hooks, or use the queue inside its items';
 
 export function secondLoopError(kind: string): IllegalStateError {
-  const text = `a second ${kind} has started in the same handler, step or item, and could get the progress of the first. Give each a step of its own: task.step(name, () => ...). ${QUEUE_ADVICE}`;
+  const text = `a second ${kind} has started in the same handler, step or item, and could get the progress of the first. Give each a step of its own: task.step(name, () => ...). To restart a ${kind} that has failed, give its step the option maxRetries. ${QUEUE_ADVICE}`;
   return withoutAutoretry(new IllegalStateError(text));
 }
 

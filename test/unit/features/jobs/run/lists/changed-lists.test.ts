@@ -41,6 +41,22 @@ describe.each<[string, <Result>(task: TaskContext, list: () => Promise<Result>) 
     expect(seen).toEqual(['a', 'b', 'd'].map(make));
   });
 
+  test.each<[string, (columns: object) => unknown]>([
+    ['objects', (columns) => columns],
+    ['nested objects', (columns) => [{ columns, at: new Date(0), size: 2n ** 64n }]],
+    ['maps', (columns) => new Map(Object.entries(columns))],
+    ['rows that cannot be serialized', (columns) => ({ ...columns, tags: new Set() })],
+  ])('the order of the keys of %s does not matter', async (_kind, make) => {
+    const { seen, next, stopAfter } = job();
+    await stopAfter(
+      2,
+      [1, 2, 3].map((n) => make({ n, a: 1 })),
+    );
+    await expect(next([1, 2, 3].map((n) => make({ a: n, n: 1 })))).rejects.toThrow('do not change its items');
+    await next([1, 2, 3].map((n) => make({ a: 1, n })));
+    expect(seen).toEqual([1, 2, 3].map((n) => make({ n, a: 1 })));
+  });
+
   test.each([
     ['its index', {}],
     ['its first row', { idOf: ([first]: { name: string }[]) => first?.name }],
