@@ -12,14 +12,30 @@ export class Observed<Result> extends Promise<Result> {
     onValue?: ((value: Result) => Value | PromiseLike<Value>) | null,
     onError?: ((error: unknown) => Recovered | PromiseLike<Recovered>) | null,
   ): Promise<Value | Recovered> {
+    this.noteAwaited();
+    return super.then(onValue, onError);
+  }
+
+  protected noteAwaited(): void {
     this.isAwaited = true;
     this.onAwaited?.();
-    return super.then(onValue, onError);
   }
 
   /** Keeps a rejection from being reported as unhandled, without counting as an `await`. */
   markHandled(): void {
     void super.then(undefined, () => undefined);
+  }
+}
+
+/** Like `Observed`, but `catch` counts only once its own result is awaited, because it cannot notice a success. */
+export class ObservedPastCatch<Result> extends Observed<Result> {
+  override catch<Recovered = never>(
+    onError?: ((error: unknown) => Recovered | PromiseLike<Recovered>) | null,
+  ): Promise<Result | Recovered> {
+    const recovered = Promise.prototype.then.call(this, undefined, onError) as Promise<Result | Recovered>;
+    const caught = new ObservedPastCatch<Result | Recovered>((resolve, reject) => void recovered.then(resolve, reject));
+    caught.onAwaited = () => this.noteAwaited();
+    return caught;
   }
 }
 

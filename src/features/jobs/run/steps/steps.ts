@@ -6,6 +6,7 @@ import type { CoreApp } from '../../../../client/app.ts';
 import { warnOnce } from '../../../../log/warn-once.ts';
 import { findCurrentTask, partsOf } from '../../../../tasks/context/context.ts';
 import { cutReason, untilCut } from '../../../../tasks/context/cut.ts';
+import { returnedIn } from '../../../../tasks/context/returned.ts';
 import { isInHook, isLate } from '../../../../tasks/context/write-guard.ts';
 import { describeReason, isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
 import type { Activity } from '../tree/activity.ts';
@@ -82,6 +83,7 @@ export class Steps {
         stopIfCutOff: () => waits.stopIfCutOff(),
         isCutOff: () => cutReason(task) !== undefined && !isInHook(task),
         isInRun: () => findCurrentTask() === task,
+        returnedByHandler: () => returnedIn(task),
         strays: this.#strays,
       },
       waits.root,
@@ -162,7 +164,7 @@ export class Steps {
         const held = this.gate.pass(item.path, itemActivity);
         if (held !== undefined) await held;
         refuseStart(task, item);
-        await item.run(work);
+        await item.run(() => work(item));
         const committing = beforeFinish(task, item);
         if (committing !== undefined) await committing;
         // `runTask` returns the results of all steps.
@@ -180,6 +182,8 @@ export class Steps {
       return result;
     };
     parent.unfinishedLoops.set(activity, undefined);
+    // Beside other blocks, a queue may have started the loop of one in the context of another that is just returning.
+    if (this.#root.innermost === parent) parent.watchLoop(activity);
     const loop = activity.track(
       this.#runner.loop(checkAndRun).catch((error: unknown) => {
         this.#seen.set(path, seen);

@@ -4,7 +4,7 @@
  */
 import type { WaitingStep } from '../../../../protocol/waits.ts';
 import { deferred, type Deferred } from '../../../../util/async/deferred.ts';
-import { Observed } from '../../../../util/async/observed.ts';
+import { Observed, ObservedPastCatch } from '../../../../util/async/observed.ts';
 
 /** `source` is the part of a loop that reads its items. */
 export type ActivityKind = 'handler' | 'step' | 'loop' | 'source' | 'item' | WaitingStep['kind'];
@@ -116,7 +116,7 @@ export class Activity {
   /** Closes the node when `running` settles. Returns the promise for the handler, which notices when it is awaited. */
   track<Result>(running: Promise<Result>): Promise<Result> {
     this.#isAwaited = false;
-    const tracked = new Observed<Result>((resolve, reject) => {
+    const tracked = new (this.kind === 'loop' ? ObservedPastCatch : Observed)<Result>((resolve, reject) => {
       const closing =
         <Value>(settle: (value: Value) => void) =>
         (value: Value): void => {

@@ -9,10 +9,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { IllegalStateError, SoftTimeLimitExceeded } from '../../../../errors.ts';
 import { never } from '../../../../tasks/context/cut.ts';
+import type { Returned } from '../../../../tasks/context/returned.ts';
 import { isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
 import { withoutAutoretry } from '../../../../tasks/retry.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
 import type { Activity } from './activity.ts';
+import { onImmediateReturn } from './immediate-return.ts';
 
 export interface BlockPorts {
   readonly signal: AbortSignal;
@@ -25,6 +27,7 @@ export interface BlockPorts {
   readonly isCutOff: () => boolean;
   /** Returns true if the caller has the async context of this run. */
   readonly isInRun: () => boolean;
+  readonly returnedByHandler: () => Returned;
   /** The interruptions of lost code that no block has thrown yet. Any running block may have caught them. */
   readonly strays: Set<unknown>;
 }
@@ -58,6 +61,9 @@ export class Block {
   #running: Set<Block> | undefined;
   readonly #chain: readonly Block[];
   #failedSteps: Set<string> | undefined;
+  #returned: Returned;
+  /** The loops after whose start this block's code has returned at once, whatever else awaits them. */
+  #leftLoops: Set<Activity> | undefined;
   #interruption: unknown;
   #hasThrown = false;
   #hasReturned = false;
@@ -166,13 +172,24 @@ export class Block {
     return current.run({ block: this, activity }, work);
   }
 
+  /** Calls the user's function of a step or item. */
+  call(work: () => unknown): unknown {
+    return (this.#returned = { value: work() }).value;
+  }
+
+  /** Call this when the block's code starts a loop, to notice if it leaves that to a helper or a `then`. */
+  watchLoop(loop: Activity): void {
+    const returned = this.kind === 'handler' ? this.#ports.returnedByHandler : () => this.#returned;
+    onImmediateReturn(returned, () => (this.#leftLoops ??= new Set()).add(loop));
+  }
+
   /** Call this when the block's code has returned. Nothing else would notice that the items of a forgotten list are missing. */
   checkLoops(): void {
-    for (const [{ isAwaited }, error] of this.unfinishedLoops) {
-      if (isAwaited) continue;
+    for (const [loop, error] of this.unfinishedLoops) {
+      if (loop.isAwaited && this.#leftLoops?.has(loop) !== true) continue;
       const state = error === undefined ? 'still runs' : `has failed (${errorMessage(error)})`;
       const who = this.kind === 'step' ? `step ${this.path}` : `the ${this.kind}`;
-      const text = `${who} has returned without awaiting its list or cursor, which ${state}. Add await or return`;
+      const text = `${who} has returned without awaiting its list or cursor, which ${state}. Add await or return, also to the call of a function that contains it`;
       this.interrupt(withoutAutoretry(new IllegalStateError(text)));
     }
   }

@@ -72,10 +72,63 @@ describe.each<[string, Loop]>([
       await expect(run((task) => around(task, () => loop(task, fail)))).rejects.toThrow('refused');
     });
 
+    type Use = (start: () => Promise<unknown>) => Promise<unknown>;
+    const helper: Use = async (start) => void (await start());
+
+    test.each<[string, Use]>([
+      ['only a catch', (start) => (void start().catch(String).catch(String), setImmediate())],
+      ['only a then', async (start) => void start().then(String, String)],
+      ['a forgotten helper', async (start) => void helper(start).catch(String)],
+      ['a forgotten helper after an await', (start) => setImmediate().then(() => void helper(start).catch(String))],
+      ['a forgotten helper in a function that is not async', (start) => void helper(start).catch(String) as never],
+    ])('fails the job if it has %s', async (_name, use) => {
+      const forgetting = newJob()((task) => around(task, () => use(() => loop(task, failLater))));
+      await expect(forgetting).rejects.toThrow('has returned without awaiting its list or cursor');
+    });
+
+    test.each<[string, Use]>([
+      ['its catch is awaited', async (start) => await start().catch(String).catch(String)],
+      ['its catch races a timer', (start) => Promise.race([start().catch(String), setImmediate()])],
+      ['its helper races a timer', (start) => Promise.race([helper(start), setImmediate()])],
+      ['its helper races a deadline that has passed', (start) => Promise.race([Promise.resolve(), helper(start)])],
+      [
+        'its helper starts it after the race',
+        (start) => {
+          const timer = setImmediate();
+          void timer
+            .then(String)
+            .then(() => helper(start))
+            .catch(String);
+          return timer;
+        },
+      ],
+      [
+        'its then races a timer',
+        (start) =>
+          new Promise((resolve) => [start(), setImmediate()].forEach((each) => void each.then(resolve, resolve))),
+      ],
+      ['a sibling has failed', (start) => Promise.all([start(), Promise.reject(new Error('no'))]).catch(String)],
+    ])('counts as awaited if %s', async (_name, use) => {
+      await expect(
+        newJob()((task) => around(task, () => use(() => loop(task, failLater))).then(() => 'ok')),
+      ).resolves.toBe('ok');
+    });
+
     test('counts as awaited if it races a timer', async () => {
       const race = (task: TaskContext) => Promise.race([loop(task, failLater), setImmediate()]);
       expect(await newJob()((task) => around(task, () => race(task)).then(() => 'time is up'))).toBe('time is up');
     });
+  });
+
+  test('may be restarted by a step with maxRetries, as the refusal of a second one says', async () => {
+    const seen: number[] = [];
+    const each = (n: number) => seen.push(n) === 2 && fail();
+    const byHand = newJob()((task) => loop(task, fail).catch(() => loop(task, fail)));
+    await expect(byHand).rejects.toThrow('give its step the option maxRetries');
+    await newJob()((task) =>
+      task.step('rows', () => loop(task, each), { maxRetries: 1, retryBackoff: false, defaultRetryDelay: 0 }),
+    );
+    expect(seen).toEqual([1, 2, 2]);
   });
 
   /** Makes a run for each table, and returns the rows that were done. */
