@@ -18,7 +18,7 @@ import { StartArguments } from './start-arguments.ts';
 import { asText } from '../../../protocol/values/as-text.ts';
 
 const RETRY_REFUSED =
-  "has other arguments than this run began with (a change in place counts), but would inherit the saved position or steps, and so could skip work. Add the option checkpoint: 'keep' to go on from there, or checkpoint: 'clear' to start anew";
+  "changes the arguments (a change in place counts), but would inherit the saved position or steps, and so could skip work. Add the option checkpoint: 'keep' to go on from there, or checkpoint: 'clear' to start anew";
 const REPLACEMENT_REFUSED =
   "the replacement has another task or other arguments, but would inherit the saved position, and so could skip work. Call replace(signature, { checkpoint: 'keep' }) to go on from there, or with checkpoint: 'clear' to start anew";
 const STEPS_NOT_KEPT = "a replacement cannot keep steps. Use retry({ args, checkpoint: 'keep' })";

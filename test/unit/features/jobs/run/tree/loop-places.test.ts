@@ -73,7 +73,7 @@ describe.each<[string, Loop]>([
     });
 
     type Use = (start: () => Promise<unknown>) => Promise<unknown>;
-    const helper: Use = async (start) => void (await start());
+    const helper: Use = async (start) => [await start()];
 
     test.each<[string, Use]>([
       ['only a catch', (start) => (void start().catch(String).catch(String), setImmediate())],
