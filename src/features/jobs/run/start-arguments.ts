@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { argumentsWithoutJob, RESUMES_HEADER } from '../../../protocol/job-message.ts';
 import { restoreOmitted } from '../../../protocol/omitted.ts';
 import { dumps, loads } from '../../../protocol/serializers/json.ts';
+import { asText } from '../../../protocol/values/as-text.ts';
 import { refuseEmptied } from '../../../protocol/values/encodable.ts';
 import { orderedNames, type Parameter } from '../../../tasks/arguments/parameters.ts';
 import { boundName } from '../../../tasks/arguments/spelling.ts';
@@ -11,9 +12,9 @@ import type { RetryPlan } from '../../../tasks/outcome/predicates.ts';
 import { nextArguments, type Arguments } from '../../../tasks/retry.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
+import { withSortedKeys } from '../../../util/values/sorted-keys.ts';
 import { digestOf, readCall, type CallConfig } from '../store/format/call.ts';
 import { isCallOf } from './replacement.ts';
-import { asText } from '../../../protocol/values/as-text.ts';
 
 export class StartArguments {
   readonly #task: TaskContext;
@@ -69,8 +70,8 @@ export class StartArguments {
   }
 
   /**
-   * The same whether an argument is passed by position or by name, whether a literal default is written out, and whether
-   * a UUID has its type or is a string.
+   * The same whether an argument is passed by position or by name, whether a literal default is written out, whether
+   * a UUID has its type or is a string, and in whichever order an object has its keys.
    */
   #digestOf({ args, kwargs }: Arguments, ignored: readonly string[] = []): string {
     const parameters = this.#parameters;
@@ -82,7 +83,7 @@ export class StartArguments {
       ...args.map((value, index) => [names[index] || String(index), value] as const),
       ...keywords.map(([keyword, value]) => [boundName(parameters, keyword), value] as const),
     ].filter(([name, value]) => !ignored.includes(name) && !isDefault(name, value));
-    return digestOf(asText(named.sort(([a], [b]) => (a < b ? -1 : 1))));
+    return digestOf(withSortedKeys(asText(named.sort(([a], [b]) => (a < b ? -1 : 1)))) as unknown[]);
   }
 
   get #parameters(): readonly Parameter[] {

@@ -302,7 +302,7 @@ describe('other arguments', () => {
     expect(await play([[save(position), ...actions], [load]])).toEqual(loaded);
   });
 
-  describe('that only write out a default', () => {
+  describe('that are only written differently', () => {
     const once = async (task: TaskContext, next: object) => {
       const first = await task.step('first', () => task.request.retries);
       if (task.request.retries === 0) throw retry(task, next);
@@ -310,13 +310,19 @@ describe('other arguments', () => {
     };
     const options = { bind: true, job: true } as const;
 
-    test('are the same if it is a literal', async () => {
+    test('are the same if a literal default is written out', async () => {
       const job = shop.app.task('literal', options, (task, id: number, size = 10) => once(task, { args: [id, size] }));
       await shop.start();
       expect(await (await job.delay(1)).get()).toBe(0);
     });
 
-    test('are the same if a schema has filled it in, unlike with another value or an undeclared keyword', async () => {
+    test('are the same if only the order of keys differs', async () => {
+      const job = shop.app.task('order', options, (task, _page: object) => once(task, { args: [{ to: 2, from: 1 }] }));
+      await shop.start();
+      expect(await (await job.delay({ from: 1, to: 2 })).get()).toBe(0);
+    });
+
+    test('are the same if a schema has filled in a default, unlike with another value or an undeclared keyword', async () => {
       const changes = [{}, { size: 20 }, { page: 2 }];
       const schema = z.object({ at: z.number(), size: z.number().default(10) });
       const job = shop.app.task('schema', { ...options, args: schema }, (task, input) =>
