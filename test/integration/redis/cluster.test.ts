@@ -167,7 +167,7 @@ test('workers, beat and jobs keep running with the broker and results on differe
 
 test('on a standalone server, a hash tag prefix does not rename job or RedBeat keys, or require more ACL rights', async () => {
   const server = await startServer();
-  const app = appAt(server.url, prefixes('{a}:'));
+  const app = appAt(server.url, { ...prefixes('{a}:'), celeriac_job_prefix: '' });
   const id = await autoClose(new JobManager(app)).createJob('tasks.job');
   await autoClose(new RedBeat(app)).save({ name: 'often', task: 'tasks.add', schedule: 1 });
   expect(await app.broker.command('KEYS', '*')).toEqual(

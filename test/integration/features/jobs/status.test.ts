@@ -66,6 +66,7 @@ test('a new call under the id of a job that has ignored its result is running', 
   const again = deferred<undefined>();
   ofWorker.task('job', { bind: true, job: true }, async (task, fails: boolean) => {
     await task.progress(1, 2);
+    await task.checkpoint.save({ next: 1 });
     if (fails) throw new Error('no');
     again.resolve(undefined);
     await gate.promise;
