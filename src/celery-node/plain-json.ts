@@ -12,7 +12,8 @@ import { isPlainObject } from '../util/values/objects.ts';
 export function toPlainJson<Value>(value: Value, serializer: string): Value {
   if (serializer !== 'json') return value;
   try {
-    return JSON.parse((JSON.stringify(value) as string | undefined) ?? 'null') as Value;
+    // Inside a list, undefined becomes null.
+    return (JSON.parse(JSON.stringify([value])) as [Value])[0];
   } catch (cause) {
     throw new EncodeError(`cannot encode the value as JSON: ${errorMessage(cause)}`, { cause });
   }

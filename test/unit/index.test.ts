@@ -17,7 +17,7 @@ const VALUES = `
 
 const TYPES = `
   CacheOptions CircuitBreaker CircuitBreakerOptions Session ThrottleOptions ProcessOptions ProcessResult PythonValue LoadPickleOptions CreateJobOptions Job JobError JobLogLine JobPage JobProgress JobQuery JobStatus
-  JobStep JobWaiting StepOptions WaitForOptions CursorOptions CursorResult CursorSource BatchContext BatchOptions SnoozeOptions
+  HandledStep ResumeJobOptions JobStep JobWaiting StepOptions WaitForOptions CursorOptions CursorResult CursorSource BatchContext BatchOptions SnoozeOptions
   DeadLetter DeadLetterChoice DeadLetterPage DeadLetterQuery DeadLetters
   PauseOptions PauseReport QueueStatus TaskPlace WaitOptions WaitingStep WaitsFor Whereabouts WhyOptions
   AnySignature FreezeOptions ResultBase RevokeOptions SignatureLike SignatureOptions StampOptions StampingVisitor Stamps TaskSignature TaskSignatureOptions
