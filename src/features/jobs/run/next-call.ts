@@ -62,7 +62,7 @@ export class NextCall {
     if (isChanged) stop.throwIfGoneOn();
     if (plan.checkpoint === 'clear') return checkpoint.clear();
     if (!isChanged || plan.checkpoint === 'keep') return;
-    await checkpoint.beforeOtherArguments();
+    await this.#dropShownProgress();
     if (await this.#hasSavedWork()) throw refusal(`the ${plan.snooze ? 'snooze' : 'retry'} ${RETRY_REFUSED}`);
   }
 
@@ -77,7 +77,7 @@ export class NextCall {
     if (choice === 'clear' || (choice !== 'keep' && isDeleted) || !this.#mayHaveProgress) return;
     if (choice !== 'keep') {
       if (!(await isChanged())) return;
-      await this.#ports.checkpoint.beforeOtherArguments();
+      await this.#dropShownProgress();
     }
     const { checkpoint, fields } = await this.#read();
     if (STEP_COUNT in fields) {
@@ -96,6 +96,12 @@ export class NextCall {
     const { args, kwargs } = asText(await this.#arguments.read());
     Object.assign(this.#task.request, { args, kwargs });
     warnOnce(this.#task, RESTORED);
+  }
+
+  /** The run's own read would count as a use of the checkpoint, after which a task without access to it would fail. */
+  async #dropShownProgress(): Promise<void> {
+    const { checkpoint, progress } = this.#ports;
+    if (progress.isUsed || (await this.#read()).checkpoint !== null) await checkpoint.beforeOtherArguments();
   }
 
   async #hasSavedWork(): Promise<boolean> {

@@ -86,6 +86,23 @@ test('a retried task can replace itself although the steps of earlier runs canno
   await logged('the steps of earlier runs were not deleted');
 });
 
+test.each([
+  ['may not read checkpoints', {}],
+  ['has no result backend', { resultBackend: null }],
+])('a task that %s can retry with other arguments again and again', async (_name, settings) => {
+  const app = open(settings);
+  const pages: number[] = [];
+  const pager = app.task('pager', { bind: true }, (task, page: number) => {
+    pages.push(page);
+    if (page < 3) throw task.retry({ args: [page + 1], countdown: 0 });
+  });
+  await denyCheckpoints();
+  await testWorker(app).start();
+  await pager.delay(0);
+  await until('the last page', () => pages.includes(3));
+  expect(pages).toEqual([0, 1, 2, 3]);
+});
+
 test('a task is rescheduled although its keys cannot be kept for longer', async () => {
   const app = open();
   const later = app.task('later', () => 1);

@@ -58,7 +58,7 @@ test.each<[string, Ending]>([
 });
 
 test("only the first job's retry goes back through the exchange, to both queues", async () => {
-  const { redis } = await runBoth((task, app) => task.retry({ args: [app.name], countdown: 0 }));
+  const { redis } = await runBoth((task, app) => task.retry({ args: [app.name], countdown: 0, checkpoint: 'keep' }));
   await until('both retries', async () => Number(await redis.command('LLEN', 'retries')) >= 2);
   await until('no message', async () => (await redis.command('EXISTS', ...SERVICES, 'unacked')) === 0);
   expect(await redis.command('LRANGE', 'retries', 0, -1)).toEqual(['billing from billing', 'mail from billing']);
