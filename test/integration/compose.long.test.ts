@@ -302,10 +302,10 @@ describe('the Compose services, run without Docker', () => {
     expect(await running.stop()).toBe(0);
   });
 
-  test("SIGTERM, as sent by docker stop, causes a warm shutdown that closes all the worker's connections", async () => {
+  test('SIGTERM, as sent by docker stop, stops an idle worker, and closes all its connections', async () => {
     child.kill('SIGTERM');
     const [code] = await exited;
-    expect([code, output]).toEqual([0, expect.stringContaining('Warm shutdown')]);
+    expect([code, output]).toEqual([0, expect.stringContaining('Cold shutdown')]);
     await until('its connections are gone', async () => {
       const clients = String(await admin.command('CLIENT', 'LIST'));
       return clients.trim().split('\n').length === 1;

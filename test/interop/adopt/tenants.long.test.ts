@@ -127,7 +127,8 @@ describe('two tenants that both have an invoice 7', () => {
     project.write('worker/tenant-table.ts', TENANT_TABLE);
     project.write('worker/moved/billing.ts', MOVED);
     await Promise.all([
-      start(block(/ worker -Q/u)),
+      // Each tenant's unique task blocks a slot, and adopt has written one slot for each core.
+      start(block(/ worker -Q/u).replace(' worker -Q', ' worker -c 10 -Q')),
       start('python -m celery -A mysite worker -P solo -l info --without-mingle'),
     ]);
     printed = await step('send_calls');

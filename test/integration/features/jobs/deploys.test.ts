@@ -6,6 +6,7 @@ import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/forma
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
 import { openShop } from '../../../support/shop.ts';
+import { isReleaseRun } from '../../../support/release-run.ts';
 import { until } from '../../../support/until.ts';
 
 const app = join(import.meta.dirname, '../../../fixtures/apps/deploys.mjs');
@@ -42,7 +43,7 @@ function untilSaved(id: string, last: number): Promise<unknown> {
   );
 }
 
-describe.each(['async', 'solo', 'prefork', 'threads'])('in pool %s', (pool) => {
+describe.each(['async', 'prefork', ...(isReleaseRun ? ['solo', 'threads'] : [])])('in pool %s', (pool) => {
   /** Pool solo runs one task at a time. */
   const some = (...names: string[]): string[] => (pool === 'solo' ? names.slice(0, 1) : names);
   const env = { CELERIAC_LEASE_SECONDS: '5', CELERIAC_RECOVERY_INTERVAL: '0.5' };
