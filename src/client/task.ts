@@ -130,7 +130,7 @@ export class Task<
     if (definition.options.typing && definition.kind === 'function') checkCall(definition, options);
     const { taskAlwaysEager, taskSerializer } = this.#ports.runtime.app.config;
     if (!taskAlwaysEager) {
-      // What a task sends may be its result, which can as well be the value of the first field.
+      // A task may send its own result, which can also be the value of the first field.
       const mayBeInput = definition.kind === 'schema' && findCurrentTask() === undefined;
       const given: SendOptions = mayBeInput ? withInputAsKeywords(definition, options) : options;
       return this.#ports.send(definition, given);

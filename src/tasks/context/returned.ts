@@ -1,6 +1,6 @@
 /** Keeps the very value that a handler's call has returned. Each wrapper around the handler settles some microtasks later. */
 
-/** What a function has returned, which for an async function is its promise. Undefined until the call has returned. */
+/** The return value of a function: for an async function, its promise. Undefined until the call has returned. */
 export type Returned = { readonly value: unknown } | undefined;
 
 /** A property of the run's context, because a WeakMap entry for every run would slow the hot path. */

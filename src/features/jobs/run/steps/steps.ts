@@ -56,7 +56,7 @@ export class Steps {
   readonly #starts = new Map<string, Start>();
   /** The waits that have failed before the handler awaited them. */
   readonly #unseenFailures = new Map<Activity, unknown>();
-  /** What the lists that have thrown have seen, by path. */
+  /** The content hashes of the items of each failed list, by its path. */
   readonly #seen = new Map<string, LoopPlace['seen']>();
   readonly #beganAtMs = Date.now();
   #hasThrown = false;
