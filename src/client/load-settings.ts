@@ -14,6 +14,8 @@ import { recordSource } from '../config/sources.ts';
 import { camelCase, SETTING_NAMES } from '../config/table.ts';
 import { ConfigError } from '../errors.ts';
 import { loadYaml } from '../protocol/serializers/yaml.ts';
+import { resolvePlain } from '../protocol/serializers/yaml-scalar.ts';
+import { yaml } from '../util/packages.cjs';
 import { rejectUtf16 } from '../util/system/file-errors.ts';
 import { recordFile } from '../util/system/loaded-files.ts';
 import { prepareRequire, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
@@ -201,7 +203,23 @@ function parseYaml(text: string, warnings: string[]): unknown {
   const line = text.split('\n').findIndex((each) => /^[ -]*\u00A0|^[^"'#]*:\u00A0/u.test(each));
   if (line !== -1) throw new SyntaxError(`line ${line + 1} has a non-breaking space; replace it with a plain space`);
   // The value is null if the whole file is commented out.
-  return loadYaml(text, (key, at) => warnings.push(duplicateKey(key, at))) ?? {};
+  const settings = loadYaml(text, (key, at) => warnings.push(duplicateKey(key, at))) ?? {};
+  refuseTimesOfDay(text);
+  return settings;
+}
+
+/** PyYAML reads `10:30` in base 60, so `schedule: 10:30` would send its task every 630 seconds. */
+function refuseTimesOfDay(text: string): void {
+  yaml().visit(yaml().parseDocument(text, { schema: 'failsafe' }), {
+    Scalar(_key, { type, tag, source = '', range }) {
+      if (type !== 'PLAIN' || tag !== undefined || !source.includes(':')) return;
+      if (!['int', 'float'].includes(resolvePlain(source))) return;
+      const line = text.slice(0, range?.[0]).split('\n').length;
+      throw new SyntaxError(
+        `line ${line} has digits with a colon, which YAML reads as a number in base 60; add quotes`,
+      );
+    },
+  });
 }
 
 function requireModule(file: string): unknown {
