@@ -26,6 +26,19 @@ test.each<[handler: (...args: never[]) => unknown, by: string, key: string]>([
   expect(read([null], {})).toBeInstanceOf(BadKey);
 });
 
+test.each<[params: string[] | undefined, by: string]>([
+  [undefined, 'ids'],
+  [['shop', '*ids'], 'ids'],
+  [['shop', '**options'], 'options'],
+])('a parameter that takes the remaining arguments is a key: %j', (params, by) => {
+  const handler = (shop: string, ...ids: unknown[]) => [shop, ids];
+  const read = keyReader(by, defineTask('tasks.rest', params === undefined ? {} : { params }, handler));
+  const keyOf = (shop: string, id: number) => (by === 'ids' ? read([shop, id, 9], {}) : read([], { shop, id }));
+  expect(keyOf('a', 1)).toEqual(expect.any(String));
+  expect(keyOf('a', 1)).toBe(keyOf('b', 1));
+  expect(keyOf('a', 1)).not.toBe(keyOf('a', 2));
+});
+
 describe("keyReader derives a limit or unique key from a call's arguments", () => {
   test.each([
     ['by keyword', 'tenant_id', [], { tenant_id: 'acme' }, 'acme'],
