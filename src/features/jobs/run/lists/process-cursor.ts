@@ -2,6 +2,7 @@
  * Processes a source that does not fit into memory. Its checkpoint is the cursor up to which all items are finished, and
  * the cursors of the finished items beyond it.
  */
+import { types } from 'node:util';
 import { dumps, EncodedJson } from '../../../../protocol/serializers/json.ts';
 import { checkCursor, nothingReadError } from './cursor-checks.ts';
 import { BARRIER, ItemLoop, type LoopPorts } from './item-loop.ts';
@@ -20,8 +21,8 @@ export interface CursorSource<Item, Cursor> {
   /** The cursor before the first item, such as 0. */
   readonly start: Cursor;
   /**
-   * Returns the items after the cursor, in order. An array may be one page: when its items have finished, `read` is
-   * called again, until it brings nothing new. Any other iterable must yield all items.
+   * Returns the items after the cursor, in order. An array, `Set` or `Map` may be one page: when its items have finished,
+   * `read` is called again, until it brings nothing new. Any other iterable must yield all items.
    */
   readonly read: (
     after: Cursor,
@@ -114,7 +115,7 @@ export async function processCursor<Item, Cursor, State>(
     let lastPage = new Set<string>();
     for (;;) {
       const items = await source.read(after);
-      const page = Array.isArray(items) ? new Set<string>() : undefined;
+      const page = Array.isArray(items) || types.isSet(items) || types.isMap(items) ? new Set<string>() : undefined;
       const firstOfPage = index;
       let previous: string | undefined;
       for await (const item of items) {

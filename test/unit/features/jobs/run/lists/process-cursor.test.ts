@@ -8,7 +8,7 @@ const IDS = [1, 2, 3, 4, 5, 6, 7];
 
 describe.each([1, 3])('with a concurrency of %i', (concurrency) => {
   /** Row 2 bounces, and so stays unsent. */
-  function mailing(query: (after: number, unsent: number[]) => number[]) {
+  function mailing(query: (after: number, unsent: number[]) => Iterable<number>) {
     const [sent, reads] = [[] as number[], [] as number[]];
     const read = (after: number) => {
       reads.push(after);
@@ -23,8 +23,9 @@ describe.each([1, 3])('with a concurrency of %i', (concurrency) => {
   }
   const byKey = (after: number) => IDS.filter((id) => id > after).slice(0, 3);
 
-  test.each<[string, (after: number, unsent: number[]) => number[], number[]]>([
+  test.each<[string, (after: number, unsent: number[]) => Iterable<number>, number[]]>([
     ['a page', byKey, [0, 3, 6, 7]],
+    ['a page as a Set', (after) => new Set(byKey(after)), [0, 3, 6, 7]],
     ['a page that begins with its cursor', (after) => byKey(after - 1), [0, 3, 5, 7]],
     ['all rows, whatever the cursor', () => IDS, [0, 7]],
     ['a page of unsent rows', (_after, unsent) => unsent.slice(0, 3), [0, 3, 5, 7]],
