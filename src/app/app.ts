@@ -24,6 +24,7 @@ import { Control } from './control.ts';
 import { checkScope, passedHeadersOf, sendingWith } from '../tasks/context/passed-headers.ts';
 import { defineBatch } from '../features/batches/define.ts';
 import type { DefineBatch } from '../features/batches/typing.ts';
+import { checkFilter } from '../util/values/filter.ts';
 
 /**
  * The features that take part in sending and in the runs of tasks. A worker uses this list and not its app's, because
@@ -133,6 +134,7 @@ export class Celeriac extends CoreApp {
    * workers. Not in Celery.
    */
   async why(taskId: string, options: WhyOptions = {}): Promise<Whereabouts> {
+    checkFilter('why', options, { queues: 'list', maxMessages: 'option', timeout: 'option', onProgress: 'option' });
     const { why } = await import('../operations/history/on-demand.ts');
     return why(operationsPortsOf(this), taskId, options);
   }

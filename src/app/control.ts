@@ -1,6 +1,6 @@
 /** Adds the operations on queues and waiting tasks to the remote control. Each loads its code on first use. */
 // oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
-import { checkNames } from '../canvas/call-checks.ts';
+import { checkNames, checkOptions } from '../canvas/call-checks.ts';
 import { CoreControl, type ControlPorts } from '../client/control/control.ts';
 import type { PauseOptions, PauseReport } from '../operations/queues/pausing.ts';
 import type { OperationsPorts } from '../operations/base/ports.ts';
@@ -13,6 +13,7 @@ import type {
   StartReport,
   StartWaitingOptions,
 } from '../operations/waiting/reschedule.ts';
+import { checkSelection } from '../util/values/filter.ts';
 
 /**
  * Remote control of workers and queues, as `app.control`.
@@ -36,11 +37,12 @@ export class Control extends CoreControl {
    * Deletes the messages that are queued or waiting for a concurrency or rate limit. Chords and chains that depend on
    * them fail.
    *
-   * @param options.queues - the queues to purge. By default, the app's queues.
+   * @param options.queues - the queues to purge. By default, the app's queues. An empty list purges none.
    * @returns the number of deleted messages.
    */
   async purge(options: { readonly queues?: readonly string[] } = {}): Promise<number> {
-    checkNames('purge', arguments, ['queues']);
+    checkSelection('purge', options, { queues: 'list' });
+    checkOptions(arguments, 0, 'purge() takes one object with queues');
     const { purge } = await import('../operations/queues/purge.ts');
     const ports = this.#operations();
     return purge(ports, options.queues ?? ports.queueNames);

@@ -34,13 +34,14 @@ import { JobFinalizer } from './endings.ts';
 import { jobEvents } from './events.ts';
 import { JobSender } from './job-sender.ts';
 import { isHalfCancelled, isJobId, type Job } from './job.ts';
-import { JobList, type JobPage, type JobQuery } from './list.ts';
+import { JobList, QUERY_FIELDS, type JobPage, type JobQuery } from './list.ts';
 import { Members } from '../features/jobs/store/access/members.ts';
 import { outlastingOutage, unlessUnreachable } from './outages.ts';
 import { indexJobs } from './python-resumes.ts';
 import { JobReader, type FollowedJob } from './reader.ts';
 import { Repair } from './repair.ts';
 import { conflict, Resumption } from './resumption.ts';
+import { checkFilter } from '../util/values/filter.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
@@ -357,8 +358,9 @@ export class JobManager {
     await forgetJob(store, backend, stored);
   }
 
-  /** Returns one page of jobs, newest first. @throws InputError if the cursor or `waitsFor` is invalid. */
+  /** Returns one page of jobs, newest first. @throws InputError if a filter is empty or invalid, or the cursor is. */
   async listJobs(query: JobQuery = {}): Promise<JobPage> {
+    checkFilter('listJobs', query, QUERY_FIELDS);
     return this.#read('the list of jobs', ({ list }) => list.page(query));
   }
 

@@ -10,6 +10,7 @@ import type { Envelope } from '../../protocol/envelope.ts';
 import { withoutCrashes } from '../../protocol/crashes.ts';
 import { withoutSentAt } from '../../protocol/sent-at.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import { checkFilter, type FilterFields } from '../../util/values/filter.ts';
 import type { Bindings } from '../routing/bindings.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { priorityStep } from '../base/priorities.ts';
@@ -79,6 +80,7 @@ interface Entry extends DeadLetter {
   readonly envelope: Envelope | null;
 }
 
+const FIELDS: FilterFields<DeadLetterQuery> = { queue: 'one', limit: 'option', cursor: 'option' };
 const PAGE_SIZE = 100;
 const PAGE_BYTES = 8_388_608;
 const ID = /^\d+-\d+$/u;
@@ -103,7 +105,9 @@ export class DeadLetters {
    *
    * @throws InputError if the cursor is invalid.
    */
-  async page({ limit = 100, ...query }: DeadLetterQuery = {}): Promise<DeadLetterPage> {
+  async page(query: DeadLetterQuery = {}): Promise<DeadLetterPage> {
+    checkFilter('deadLetters.page', query, FIELDS);
+    const { limit = 100 } = query;
     const found = await this.list({ ...query, limit: limit + 1 });
     const deadLetters = found.slice(0, limit);
     return { deadLetters, nextCursor: found.length > limit ? (deadLetters.at(-1)?.id ?? null) : null };
@@ -114,7 +118,9 @@ export class DeadLetters {
    *
    * @throws InputError if the cursor is invalid.
    */
-  async *each({ queue, limit = 100, cursor }: DeadLetterQuery = {}): AsyncGenerator<DeadLetter, void, undefined> {
+  async *each(query: DeadLetterQuery = {}): AsyncGenerator<DeadLetter, void, undefined> {
+    checkFilter('deadLetters.list', query, FIELDS);
+    const { queue, limit = 100, cursor } = query;
     let remaining = limit;
     const isFirstPage = cursor === undefined || cursor === null;
     if (!isFirstPage && !ID.test(cursor)) {
@@ -149,15 +155,20 @@ export class DeadLetters {
    * in the log) because their queue is unknown.
    */
   requeue(choice: DeadLetterChoice): Promise<string[]> {
-    return this.#release(choice, (entry) => this.#listsOf(entry));
+    return this.#release('requeue', choice, (entry) => this.#listsOf(entry));
   }
 
   /** Deletes dead letters permanently. @returns the ids of the deleted dead letters. */
   discard(choice: DeadLetterChoice): Promise<string[]> {
-    return this.#release(choice, () => Promise.resolve([]));
+    return this.#release('discard', choice, () => Promise.resolve([]));
   }
 
-  async #release(choice: DeadLetterChoice, listsOf: (entry: Entry) => Promise<string[] | null>): Promise<string[]> {
+  async #release(
+    method: string,
+    choice: DeadLetterChoice,
+    listsOf: (entry: Entry) => Promise<string[] | null>,
+  ): Promise<string[]> {
+    checkChoice(method, choice);
     const { redis, keys } = this.#port();
     const released: string[] = [];
     const answers = keys.answers(randomUUID());
@@ -232,6 +243,13 @@ export class DeadLetters {
     logger.warn(`Dead letter ${id} was not requeued: ${printable(reason)}`);
     return null;
   }
+}
+
+function checkChoice(method: string, choice: DeadLetterChoice): void {
+  if (choice === 'all' || (typeof choice === 'object' && Symbol.iterator in Object(choice))) return;
+  const filter = choice as { queue?: string } | undefined;
+  if (filter?.queue === undefined) throw new TypeError(`${method}() takes a list of ids, { queue } or 'all'`);
+  checkFilter(method, filter, { queue: 'one' });
 }
 
 function belongsTo(name: string, { queue, deadLetterQueue }: Entry): boolean {

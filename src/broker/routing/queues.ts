@@ -97,8 +97,10 @@ export class Queues {
   /**
    * Returns the queues that a worker should consume. @throws ConfigError if a name is unknown, or if no queue is left.
    */
-  select({ include = [], exclude = [], nodename }: QueueSelection): QueueDeclaration[] {
-    const wanted = include.length > 0 ? include.map((name) => this.get(name)) : this.#configured;
+  select({ include, exclude = [], nodename }: QueueSelection): QueueDeclaration[] {
+    if (include?.length === 0)
+      throw new ConfigError("queues is an empty list. Name a queue, or omit it for the app's queues");
+    const wanted = include?.map((name) => this.get(name)) ?? this.#configured;
     const selected = new Set(
       wanted.filter(({ name, alias }) => !exclude.includes(name) && (alias === undefined || !exclude.includes(alias))),
     );

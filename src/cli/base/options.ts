@@ -7,6 +7,8 @@ import { usableCpus } from '../../util/system/cpus.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 
+const EMPTY_FILTER = 'It is empty. Give it a value, or omit it.';
+
 /**
  * Returns a parser for integers with a lower bound.
  *
@@ -66,6 +68,24 @@ export function list(text: string, previous: readonly string[] = []): string[] {
       .map((item) => item.trim())
       .filter((item) => item !== ''),
   ];
+}
+
+/** Parses a {@link list} that narrows a command. An empty one, as from an unset shell variable, must not mean "all". */
+export function filterList(text: string, previous?: readonly string[]): string[] {
+  if (list(text).length === 0) throw new InvalidArgumentError(EMPTY_FILTER);
+  return list(text, previous);
+}
+
+/** Parses a filter that takes one value. It must not be empty, and a second one must not replace the first. */
+export function filterText(text: string, previous?: unknown): string {
+  if (text.trim() === '') throw new InvalidArgumentError(EMPTY_FILTER);
+  if (previous !== undefined) throw new InvalidArgumentError('It takes one value, and was given twice.');
+  return text.trim();
+}
+
+/** Returns a parser like {@link filterText} for a value that is parsed further. */
+export function filterOf<T>(parse: (text: string) => T): (text: string, previous?: unknown) => T {
+  return (text, previous) => parse(filterText(text, previous));
 }
 
 /**

@@ -13,7 +13,7 @@ import { errorMessage } from '../../util/values/error-message.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import { confirm } from '../base/confirm.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
-import { wholeNumber } from '../base/options.ts';
+import { filterText, wholeNumber } from '../base/options.ts';
 import { readAnyBody } from '../base/message-body.ts';
 import { printableJson, print, printJson, warn } from '../base/printing.ts';
 import { withApp } from './with-app.ts';
@@ -60,7 +60,7 @@ function listCommand(): Command {
   return new Command('list')
     .description('List dead letters, the latest first: id, time, queue, task, size, reason.')
     .option('--limit <n>', 'maximum number to list', wholeNumber(1), 100)
-    .option('-Q, --queue <name>', 'only messages of this queue, or of this dead letter queue')
+    .option('-Q, --queue <name>', 'only messages of this queue, or of this dead letter queue', filterText)
     .option('--cursor <cursor>', 'show the next page: the cursor printed after the previous page')
     .option(
       '--json',
@@ -161,7 +161,7 @@ function withSelectionOptions(command: Command): Command {
   return command
     .argument('[id...]', 'ids of the messages, as `list` prints them, or of their tasks')
     .option('--all', 'all messages')
-    .option('-Q, --queue <name>', 'with --all: only messages of this queue');
+    .option('-Q, --queue <name>', 'with --all: only messages of this queue', filterText);
 }
 
 function parseSelection(ids: readonly string[], { all = false, queue }: SelectionFlags): DeadLetterChoice {

@@ -13,7 +13,7 @@ import { pluralize } from '../../util/values/pluralize.ts';
 import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 import { readAnyBody } from '../base/message-body.ts';
-import { queueListWarning, list, seconds, wholeNumber } from '../base/options.ts';
+import { filterList, queueListWarning, seconds, wholeNumber } from '../base/options.ts';
 import { print, warn } from '../base/printing.ts';
 import { signalled } from '../process/signalled.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
@@ -40,11 +40,11 @@ export function migrateCommand(): Command {
     .option('-n, --limit <n>', 'maximum number of tasks', wholeNumber(1))
     .option('-t, --timeout <seconds>', 'exit when no task has arrived for this long', seconds, 1)
     .option('-a, --ack-messages', 'remove the messages from the source')
-    .option('-T, --tasks <names>', 'tasks of these names only, comma-separated', list)
+    .option('-T, --tasks <names>', 'tasks of these names only, comma-separated', filterList)
     .option(
       '-Q, --queues <names>',
       'these queues, comma-separated; old:new renames one (default: those of the app)',
-      list,
+      filterList,
     )
     .option('-F, --forever', 'run until interrupted')
     .addHelpText(
@@ -70,7 +70,7 @@ export function migrateCommand(): Command {
           source: settingsOf(app, source),
           destination: settingsOf(app, destination),
           queues: app.queues
-            .select({ include: [...renamed.keys()], nodename: '' })
+            .select({ include: flags.queues && [...renamed.keys()], nodename: '' })
             .filter(({ isBroadcast }) => isBroadcast !== true),
           renamed,
           isMove: flags.ackMessages === true,

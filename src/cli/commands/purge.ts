@@ -3,7 +3,7 @@ import { Command } from 'commander';
 import { pluralize } from '../../util/values/pluralize.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { confirm } from '../base/confirm.ts';
-import { queueListWarning, list } from '../base/options.ts';
+import { filterList, queueListWarning } from '../base/options.ts';
 import { print, printJson, warn } from '../base/printing.ts';
 
 interface PurgeFlags {
@@ -17,8 +17,8 @@ export function purgeCommand(): Command {
   return new Command('purge')
     .description('Delete all waiting messages in the queues of the app. This cannot be undone.')
     .option('-f, --force', 'do not ask for confirmation')
-    .option('-Q, --queues <names>', 'only these queues, comma-separated', list)
-    .option('-X, --exclude-queues <names>', 'all queues except these, comma-separated', list)
+    .option('-Q, --queues <names>', 'only these queues, comma-separated', filterList)
+    .option('-X, --exclude-queues <names>', 'all queues except these, comma-separated', filterList)
     .option('--json', 'print {"purged": ..., "queues": [...]}; needs -f')
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs purge -f -Q celery,mails\n')
     .action(async (flags: PurgeFlags, command: Command) => {

@@ -11,7 +11,7 @@ import { pluralize } from '../../util/values/pluralize.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
 import { confirm } from '../base/confirm.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
-import { jsonDict, jsonList, pastDateTime, wholeNumber } from '../base/options.ts';
+import { filterOf, filterText, jsonDict, jsonList, pastDateTime, wholeNumber } from '../base/options.ts';
 import { print, printJson, warn } from '../base/printing.ts';
 import { withApp } from './with-app.ts';
 import { UNSCOPED_RESULT_NOTE } from '../../operations/rerun/rerun-scope.ts';
@@ -196,13 +196,13 @@ async function rerunMatching(app: Celeriac, given: TaskFilter, isForced: boolean
 
 function withFilter(command: Command): Command {
   return command
-    .option('--state <state>', 'only this state, in any letter case: failure, success, started ...')
-    .option('--name <name>', 'only tasks of this name; * stands for any text')
-    .option('-Q, --queue <name>', 'only tasks of this queue')
-    .option('--worker <node>', 'only tasks of this worker')
-    .option('--since <time>', 'only tasks that changed since then: 1h, or a time in ISO 8601', pastDateTime)
-    .option('--until <time>', 'only tasks that last changed before then', pastDateTime)
-    .option('--search <text>', 'only tasks with this text in their id, name, arguments, result or error');
+    .option('--state <state>', 'only this state, in any letter case: failure, success, started ...', filterText)
+    .option('--name <name>', 'only tasks of this name; * stands for any text', filterText)
+    .option('-Q, --queue <name>', 'only tasks of this queue', filterText)
+    .option('--worker <node>', 'only tasks of this worker', filterText)
+    .option('--since <time>', 'only tasks that changed since then: 1h, or a time in ISO 8601', filterOf(pastDateTime))
+    .option('--until <time>', 'only tasks that last changed before then', filterOf(pastDateTime))
+    .option('--search <text>', 'only tasks with this text in their id, name, arguments, result or error', filterText);
 }
 
 /** Like `withApp`, but reports an invalid filter or cursor as a usage error. */

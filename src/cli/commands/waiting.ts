@@ -6,7 +6,7 @@ import type { WaitingTask } from '../../operations/waiting/waiting-task.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
 import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
-import { futureDateTime, seconds, wholeNumber } from '../base/options.ts';
+import { filterOf, filterText, futureDateTime, oneOf, seconds, wholeNumber } from '../base/options.ts';
 import { print, printJson, warn } from '../base/printing.ts';
 import { table } from '../base/table.ts';
 import { withApp } from './with-app.ts';
@@ -28,10 +28,14 @@ export function waitingCommands(): Command[] {
 function tasksCommand(): Command {
   return new Command('tasks')
     .description('List or search the tasks that wait, with secrets in their arguments masked.')
-    .argument('[queue]', 'name of the queue; by default all queues')
-    .addOption(new Option('--state <state>', 'only tasks in this state').choices(WAITING_STATES))
-    .option('--name <pattern>', 'only tasks with this name; * stands for any text')
-    .option('--search <text>', 'text to find in the id, name or arguments')
+    .argument('[queue]', 'name of the queue; by default all queues', filterText)
+    .addOption(
+      new Option('--state <state>', 'only tasks in this state')
+        .choices(WAITING_STATES)
+        .argParser(filterOf(oneOf(WAITING_STATES))),
+    )
+    .option('--name <pattern>', 'only tasks with this name; * stands for any text', filterText)
+    .option('--search <text>', 'text to find in the id, name or arguments', filterText)
     .option('--limit <n>', 'how many tasks to list', wholeNumber(1), 50)
     .option('--cursor <cursor>', 'continue where an earlier call stopped')
     .option('-t, --timeout <seconds>', 'how long to search', seconds, 30)

@@ -5,7 +5,7 @@ import { describeProgress } from '../../operations/state/explain.ts';
 import type { Whereabouts } from '../../operations/state/task-location.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
-import { list, seconds, wholeNumber } from '../base/options.ts';
+import { filterList, seconds, wholeNumber } from '../base/options.ts';
 import { print, printJson, warn } from '../base/printing.ts';
 import { withApp } from './with-app.ts';
 
@@ -24,7 +24,7 @@ export function whyCommand(): Command {
   return new Command('why')
     .description('Show where a task is, what it waits for, and what you can do.')
     .argument('<task-id>', "id of a task or job, or of the group that is a chord's header")
-    .option('-Q, --queues <names>', 'search only these queues, comma-separated', list)
+    .option('-Q, --queues <names>', 'search only these queues, comma-separated', filterList)
     .option('--max-messages <count>', 'maximum number of messages to scan in each list', wholeNumber(1), 100_000)
     .option('-t, --timeout <seconds>', 'how long to wait for replies from workers', seconds, 1)
     .option('--json', 'print {"place": ..., "summary": ..., ...}')

@@ -5,7 +5,18 @@
 import { Command, Option } from 'commander';
 import { daemonOptions, levelOption } from '../process/daemon.ts';
 import { runWorker, type WorkerFlags } from '../worker/run-worker.ts';
-import { kib, list, numbersByName, oneOf, port, range, seconds, slots, wholeNumber } from '../base/options.ts';
+import {
+  filterList,
+  kib,
+  list,
+  numbersByName,
+  oneOf,
+  port,
+  range,
+  seconds,
+  slots,
+  wholeNumber,
+} from '../base/options.ts';
 
 export function workerCommand(): Command {
   const command = new Command('worker')
@@ -77,11 +88,11 @@ function groups(): readonly (readonly [heading: string, options: readonly Option
     [
       'Queue Options:',
       [
-        new Option('-Q, --queues <names>', 'consume only these queues, comma-separated').argParser(list),
+        new Option('-Q, --queues <names>', 'consume only these queues, comma-separated').argParser(filterList),
         new Option(
           '-X, --exclude-queues <names>',
           'consume all configured queues except these, comma-separated',
-        ).argParser(list),
+        ).argParser(filterList),
         new Option('--queue-concurrency <queue=n>', 'at most this many slots for a queue, comma-separated').argParser(
           numbersByName,
         ),

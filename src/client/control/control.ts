@@ -74,7 +74,9 @@ export class CoreControl {
     options: BroadcastOptions = {},
   ): Replies {
     checkOptions(arguments, 2, USE_DESTINATION);
-    if (!options.destination && !options.pattern) await this.#ports.revoked.keep(method, args);
+    checkNames(method, [options], BROADCAST_OPTIONS);
+    if (options.pattern === '') throw new TypeError('pattern is empty. Give it a value, or omit it');
+    if (!options.destination?.length && !options.pattern) await this.#ports.revoked.keep(method, args);
     return this.#mailbox.broadcast(method, args, options);
   }
 
@@ -172,7 +174,7 @@ export class CoreControl {
 
   /** Starts a warm shutdown of the workers. Workers do not reply to this command. */
   async shutdown(options: BroadcastOptions = {}): Replies {
-    checkNames('shutdown', arguments, BROADCAST_OPTIONS);
+    checkOptions(arguments, 0, USE_DESTINATION);
     return this.broadcast('shutdown', {}, options);
   }
 

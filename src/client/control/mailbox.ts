@@ -36,9 +36,9 @@ export type NodeReply = Readonly<Record<string, unknown>>;
 export interface BroadcastOptions {
   /** Node names of the workers that should run the command. @defaultValue all workers */
   readonly destination?: readonly string[] | null;
-  /** Selects workers by node name. Requires `matcher`, and is ignored if `destination` is set. */
+  /** Selects workers by node name. It is ignored if `destination` is set. */
   readonly pattern?: string | null;
-  /** Syntax of `pattern`: a shell glob, or a regular expression anchored at the start of the name. */
+  /** Syntax of `pattern`: a shell glob, or a regular expression anchored at the start of the name. @defaultValue glob */
   readonly matcher?: 'glob' | 'pcre' | null;
   /** Whether to wait for replies. @defaultValue false */
   readonly reply?: boolean;
@@ -300,14 +300,13 @@ export class Mailbox {
     const { settings, producer } = broker();
     const { destination = null, pattern = null, matcher = null, timeout = 1 } = options;
     const exchange = `${controlExchange}.pidbox`;
-    // Like kombu, send the pattern and the matcher only if both are set.
-    const matched = pattern !== null && matcher !== null;
     const message = {
       method,
       arguments: args,
       destination,
-      pattern: matched ? pattern : null,
-      matcher: matched ? matcher : null,
+      pattern,
+      // Differs from Celery: kombu drops a pattern without a matcher, so that all workers run the command.
+      matcher: pattern === null ? null : (matcher ?? 'glob'),
       ...(replyTo === null
         ? {}
         : {

@@ -1,5 +1,6 @@
 /** Filters and paginates the tasks in the history. */
 import { InputError } from '../../errors.ts';
+import type { FilterFields } from '../../util/values/filter.ts';
 import { globToRegExp } from '../../util/values/glob.ts';
 import { errorPatternOf, groupIdOf } from './error-groups.ts';
 import { HISTORY_STATES, type HistoryState, type TaskRecord, type TaskStep } from './record.ts';
@@ -38,6 +39,23 @@ export interface TaskFilter {
   /** Matches the tasks whose name, queue or time in the queue is not known. */
   readonly lacks?: 'name' | 'queue' | 'wait' | undefined;
 }
+
+export const FILTER_FIELDS: FilterFields<TaskFilter> = {
+  state: 'one',
+  step: 'one',
+  name: 'one',
+  queue: 'one',
+  worker: 'one',
+  since: 'one',
+  until: 'one',
+  search: 'one',
+  error: 'one',
+  group: 'one',
+  minRuntime: 'one',
+  retried: 'one',
+  ids: 'list',
+  lacks: ['name', 'queue', 'wait'],
+};
 
 /** Alternative state names that are accepted in filters. */
 const SYNONYMS: Readonly<Record<string, readonly HistoryState[]>> = {

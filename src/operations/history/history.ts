@@ -3,7 +3,7 @@
  * task events of all workers, which the manager (celeriac's HTTP server) records.
  */
 // oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
-import { checkNames, checkOptions } from '../../canvas/call-checks.ts';
+import { checkNames } from '../../canvas/call-checks.ts';
 import { InputError } from '../../errors.ts';
 import { announceSend } from '../../features/history/announced-sends.ts';
 import { readCounters, type MinuteCounts } from '../../features/history/counters.ts';
@@ -12,7 +12,7 @@ import { groupFailures, type FailureGroup } from '../../features/history/error-g
 import { Failures } from '../../features/history/failures.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { Flags } from '../../features/history/flags.ts';
-import { matcherOf, pageOf, stepCounterOf, type TaskFilter } from '../../features/history/query.ts';
+import { FILTER_FIELDS, matcherOf, pageOf, stepCounterOf, type TaskFilter } from '../../features/history/query.ts';
 import type { HistoryState, TaskRecord } from '../../features/history/record.ts';
 import { RecordedTasks } from '../../features/history/recorded-tasks.ts';
 import {
@@ -28,6 +28,7 @@ import {
 import { suggestionsOf, type SuggestionQuery, type Suggestions } from '../../features/history/suggestions.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { TokenBucket } from '../../util/async/token-bucket.ts';
+import { checkFilter, checkSelection } from '../../util/values/filter.ts';
 import type { Past } from '../base/past.ts';
 import { argumentMaskOf } from '../base/secret-arguments.ts';
 import type { RevokeReport, RevokeWaitingOptions } from '../waiting/waiting-actions.ts';
@@ -100,22 +101,6 @@ const REPEATED_ADVICE =
   'the task that sent it runs again, or has done so, and calls it anew. If it does not, run this task again by itself';
 const REPEATED_NOTE = 'The task that sent it has run again since, and may have had this work done already.';
 const RERUN_OPTIONS = ['args', 'kwargs', 'check', 'dryRun', 'scope'];
-const FILTER_FIELDS = Object.keys({
-  state: true,
-  step: true,
-  name: true,
-  queue: true,
-  worker: true,
-  since: true,
-  until: true,
-  search: true,
-  error: true,
-  group: true,
-  minRuntime: true,
-  retried: true,
-  ids: true,
-  lacks: true,
-} satisfies Record<keyof TaskFilter, true>);
 
 /**
  * Lists past tasks and reruns failed ones, as `app.history`.
@@ -145,9 +130,11 @@ export class TaskHistory {
   /**
    * Returns one page of the tasks that match the query, newest first. If events are recorded but no manager checks the
    * unfinished tasks, it first searches the queues and asks the workers for them, for at most 10 seconds.
-   * @throws InputError if the state or cursor is invalid
+   * @throws InputError if a filter is empty, or the state or cursor is invalid
    */
-  async list({ limit = 100, cursor = null, queue, ...filter }: TaskQuery = {}): Promise<TaskPage> {
+  async list(query: TaskQuery = {}): Promise<TaskPage> {
+    checkFilter('list', query, { ...FILTER_FIELDS, limit: 'option', cursor: 'option' });
+    const { limit = 100, cursor = null, queue, ...filter } = query;
     const ofAnyQueue = await this.#select(matcherOf(filter));
     const matching = queue === undefined ? ofAnyQueue : ofAnyQueue.filter(matcherOf({ ...filter, queue }));
     const withoutQueue = ofAnyQueue.reduce((count, task) => count + Number(task.queue === undefined), 0);
@@ -168,12 +155,13 @@ export class TaskHistory {
 
   /** Returns the failed tasks that match the filter, grouped by the type and origin of their error. */
   async failureGroups(filter: TaskFilter = {}): Promise<FailureGroup[]> {
-    const matches = matcherOf({ ...filter, state: 'FAILURE' });
-    return groupFailures(await this.#select(({ state }) => state === 'FAILURE'), matches);
+    checkFilter('failureGroups', filter, FILTER_FIELDS);
+    return groupFailures(await this.#select(({ state }) => state === 'FAILURE'), matcherOf(filter));
   }
 
   /** Returns the task names, queues and workers in the history. */
   async suggestions(query: SuggestionQuery = {}): Promise<Suggestions> {
+    checkFilter('suggestions', query, { search: 'one', limit: 'option' });
     return suggestionsOf(await this.#select(() => true), query);
   }
 
@@ -307,11 +295,11 @@ export class TaskHistory {
   /**
    * Reruns the tasks with the given ids, or all failed tasks that match a filter (oldest first). It refuses a task whose
    * sender runs again too, or has since it failed, because that sends its calls anew, and a call for which its step no
-   * longer waits. A single id is exempt.
+   * longer waits. A single id is exempt. The filter `{}` selects all failed tasks.
    */
   async rerunAll(choice: readonly string[] | TaskFilter, options: RerunOptions = {}): Promise<RerunReport> {
     checkNames('rerunAll', arguments, RERUN_OPTIONS, 1);
-    if (!Array.isArray(choice)) checkFilter(choice);
+    if (!Array.isArray(choice)) checkSelection('rerunAll', choice as TaskFilter, FILTER_FIELDS);
     if (options.scope !== undefined) {
       if (!Array.isArray(choice))
         throw new InputError('a scope requires ids, because a filter matches tasks of any scope');
@@ -441,8 +429,9 @@ export class TaskHistory {
   }
 
   async #failedIds(filter: TaskFilter): Promise<string[]> {
-    const tasks = await this.#select(matcherOf({ ...filter, state: 'FAILURE' }));
-    return tasks.sort((a, b) => a.atMs - b.atMs).map(({ id }) => id);
+    const tasks = await this.#select(matcherOf(filter));
+    const failed = tasks.filter(({ state }) => state === 'FAILURE');
+    return failed.sort((a, b) => a.atMs - b.atMs).map(({ id }) => id);
   }
 
   async #select(matches: (task: TaskRecord) => boolean): Promise<TaskRecord[]> {
@@ -500,15 +489,6 @@ export class TaskHistory {
     const states = new TaskStates(this.#ports, readers);
     return (this.#opened = { ...readers, states, statistics: new TaskStatisticsReader(redis, keys) });
   }
-}
-
-/** @throws TypeError if a part of the filter would be ignored, so that more tasks run again than the caller has chosen. */
-function checkFilter(filter: object | undefined): void {
-  const advice = `rerunAll() takes an array of ids or a filter with ${FILTER_FIELDS.join(', ')}, and then its options`;
-  checkOptions([filter], 0, advice);
-  for (const [name, value] of Object.entries(filter ?? {}))
-    if (!FILTER_FIELDS.includes(name) && value !== undefined && value !== null)
-      throw new TypeError(`unknown filter "${name}": ${advice}`);
 }
 
 function withoutArguments({ args: _args, kwargs: _kwargs, result: _result, ...task }: TaskRecord): TaskRecord {

@@ -22,6 +22,7 @@ import { keyMaskOf } from '../base/secret-keys.ts';
 import { WAITING_STATES } from '../base/task-places.ts';
 import { describeWaiting, isEarly, type WaitingState, type WaitingTask } from './waiting-task.ts';
 import { hasExpired } from '../base/expiry.ts';
+import { checkFilter, type FilterFields } from '../../util/values/filter.ts';
 
 export interface WaitingQuery {
   /** @defaultValue all queues */
@@ -89,12 +90,25 @@ const PLACES_OF: Readonly<Record<WaitingState | 'due', readonly BrowsedPlace[]>>
   reserved: ['held'],
 };
 
-/** @throws InputError if the state or the cursor is invalid. */
+const FIELDS: FilterFields<WaitingQuery> = {
+  queue: 'one',
+  state: [...WAITING_STATES, 'due'],
+  limitName: 'one',
+  // The empty string is a key like any other.
+  limitKey: 'option',
+  name: 'one',
+  search: 'one',
+  problem: ['unreadable', 'abandoned'],
+  limit: 'option',
+  cursor: 'option',
+  timeout: 'option',
+};
+
+/** @throws InputError if a filter or the cursor is invalid. */
 export async function listWaiting(ports: ListPorts, query: WaitingQuery = {}): Promise<WaitingPage> {
+  checkFilter('listWaiting', query, FIELDS);
   const { redis, settings, config } = ports;
   const { queue, state, limitName, limitKey, problem, limit = 50, timeout = 2 } = query;
-  if (state !== undefined && !Object.hasOwn(PLACES_OF, state))
-    throw new InputError(`the state ${JSON.stringify(state)} must be one of ${WAITING_STATES.join(', ')}`);
   if (limitName === undefined && limitKey !== undefined)
     throw new InputError('the key of a limit needs the name of that limit');
   const fleet = await Fleet.open(ports, REPLY_TIMEOUT);

@@ -4,6 +4,7 @@ import type { HistoryKeys } from '../keys.ts';
 import { FLOW, ratesOf, type Flow, type Rates } from './flow.ts';
 import { QUEUE_RESOLUTIONS, resolutionOf, type QueuePeriod } from './periods.ts';
 import { bucketAt, decodeBucket, readBuckets, rowOf } from './table.ts';
+import { checkFilter } from '../../../util/values/filter.ts';
 
 /** Selects the period and the queues of `QueueStatistics`. */
 export interface QueueStatisticsQuery {
@@ -51,9 +52,11 @@ const RECENT_BUCKETS = 4;
 export async function readQueueStatistics(
   redis: RedisPort,
   keys: HistoryKeys,
-  { period = '1h', queue, limit = 50 }: QueueStatisticsQuery,
+  query: QueueStatisticsQuery,
   nowMs = Date.now(),
 ): Promise<QueueStatistics> {
+  checkFilter('queueStatistics', query, { period: 'option', queue: 'one', limit: 'option' });
+  const { period = '1h', queue, limit = 50 } = query;
   const readLast = async (of: QueuePeriod, count: number): Promise<[at: number, name: string, flow: Flow][]> => {
     const first = bucketAt(nowMs, QUEUE_RESOLUTIONS[of]) - count + 1;
     const found: [number, string, Flow][] = [];

@@ -7,6 +7,7 @@ import { resolutionOf, TASK_RESOLUTIONS, type Period, type Resolution } from './
 import { RUNS_BY_NAME, RUNS_BY_QUEUE, UNKNOWN, type Runs } from './runs.ts';
 import { bucketAt, readBuckets, type Table } from './table.ts';
 import { Totals } from './totals.ts';
+import { checkFilter, type FilterFields } from '../../../util/values/filter.ts';
 
 export const SORT_KEYS = ['count', 'failed', 'failure_rate', 'p50', 'p95', 'wait', 'trend', 'name'] as const;
 
@@ -27,6 +28,16 @@ export interface TaskStatisticsQuery {
   /** Maximum number of rows. @defaultValue 100 */
   readonly limit?: number | undefined;
 }
+
+const FIELDS: FilterFields<TaskStatisticsQuery> = {
+  period: 'option',
+  by: ['name', 'queue'],
+  search: 'one',
+  name: 'one',
+  sort: 'option',
+  order: 'option',
+  limit: 'option',
+};
 
 /** The counts and times of a set of tasks over a period. */
 export interface Figures {
@@ -106,6 +117,7 @@ export class TaskStatisticsReader {
   }
 
   async read(query: TaskStatisticsQuery): Promise<TaskStatistics> {
+    checkFilter('taskStatistics', query, FIELDS);
     const { period = '24h', by = 'name', name: only, search = '', sort = 'count', order, limit = 100 } = query;
     const [table, resolution] = [by === 'name' ? RUNS_BY_NAME : RUNS_BY_QUEUE, resolutionOf(TASK_RESOLUTIONS, period)];
     const [{ steps, stepMs }, nowMs] = [resolution, Date.now()];

@@ -25,7 +25,13 @@ export const Filter = z.strictObject({
     .max(2000)
     .optional()
     .describe('Ids of groups from /history/error-groups, with commas between them'),
-  min_runtime: z.coerce.number().min(0).optional().describe('Successful tasks that ran for at least this many seconds'),
+  min_runtime: z
+    .preprocess(
+      (given) => (typeof given === 'string' && given.trim() !== '' ? Number(given) : given),
+      z.number().min(0),
+    )
+    .optional()
+    .describe('Successful tasks that ran for at least this many seconds'),
   retried: z.union([z.boolean(), z.stringbool()]).optional().describe('Tasks that were retried, or were not'),
   lacks: z.enum(['name', 'queue', 'wait']).optional().describe('Tasks of which this is not known'),
 });

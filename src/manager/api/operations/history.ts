@@ -34,7 +34,7 @@ export const HISTORY_OPERATIONS = [
     summary: 'List past tasks, the latest first',
     input: Filter.extend({
       id: z
-        .union([z.string(), z.array(z.string()).max(100)])
+        .union([z.string().min(1), z.array(z.string().min(1)).max(100)])
         .optional()
         .describe('Only the task with this id. Repeat it for several'),
       limit: z.coerce.number().int().min(1).max(1000).default(100),

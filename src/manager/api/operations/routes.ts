@@ -10,7 +10,7 @@ import { read } from '../input.ts';
 import { assertJobAccess, mustBeAdmin, mustSeeAll } from '../principal.ts';
 import { httpError } from '../problem.ts';
 import { audited, type Handled } from './audited.ts';
-import { accessOf, type Operation } from './operation.ts';
+import { accessOf, NoInput, type Operation } from './operation.ts';
 import { Reply, type Stream } from './reply.ts';
 
 export function operationRoutes(context: ApiContext, operations: readonly Operation[]): Router {
@@ -76,10 +76,11 @@ async function perform(context: ApiContext, operation: Operation, request: Reque
   return { input, reply: result instanceof Reply ? result : new Reply(result) };
 }
 
-function inputOf({ method, input, parse }: Operation, request: Request): Record<string, unknown> {
+function inputOf({ method, input, parse, jobAction }: Operation, request: Request): Record<string, unknown> {
   if (parse !== undefined) return parse(request);
   if (input === undefined) return {};
-  return method === 'post'
-    ? read(input, request.body ?? {}, 'the body')
-    : read(input, { ...request.query }, 'the query');
+  if (method !== 'post') return read(input, { ...request.query }, 'the query');
+  // Otherwise `POST /cluster/queues/mails/purge?name=x` would ignore its filter, and delete every message.
+  if (jobAction === undefined) read(NoInput, { ...request.query }, 'the query');
+  return read(input, request.body ?? {}, 'the body');
 }

@@ -17,7 +17,7 @@ export const SCHEDULE_OPERATIONS = [
     path: '/schedules',
     summary: 'List periodic tasks, with their last and next run, and tell whether a beat is running',
     input: z.strictObject({
-      search: z.string().optional().describe("A part of the entry's name"),
+      search: z.string().min(1).optional().describe("A part of the entry's name"),
       offset: z.coerce.number().int().min(0).default(0),
       limit: z.coerce.number().int().min(1).max(1000).default(1000),
     }),

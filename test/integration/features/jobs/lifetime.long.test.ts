@@ -84,7 +84,9 @@ async function open(settings: Record<string, unknown> = {}, url = server.freshDb
     async work(...queues: string[]) {
       const own = newApp();
       for (const definition of definitions) definition(own);
-      const worker = testWorker(own, { queues: own.queues.select({ nodename: 'test@h', include: queues }) });
+      const worker = testWorker(own, {
+        queues: own.queues.select({ nodename: 'test@h', include: queues.length > 0 ? queues : undefined }),
+      });
       await worker.start();
       return worker;
     },

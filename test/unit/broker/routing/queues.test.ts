@@ -178,7 +178,7 @@ describe('a worker', () => {
   test('consumes each queue in -Q once, and creates missing ones', () =>
     expect(select(settings, ['b', 'new', 'b'])).toEqual(['b', 'new']));
   test('consumes all queues except those in -X', () =>
-    expect(select(settings, [], ['b', 'unknown'])).toEqual(['a', 'c']));
+    expect(select(settings, undefined, ['b', 'unknown'])).toEqual(['a', 'c']));
   test('consumes the queues that are in -Q but not in -X', () =>
     expect(select(settings, ['a', 'b'], ['b'])).toEqual(['a']));
   test('throws if -X excludes every queue', () =>

@@ -1,4 +1,4 @@
-import { describe, expect, jest, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import {
   queueListWarning,
@@ -144,7 +144,7 @@ describe('options from the environment', () => {
   });
 
   test('an empty value on the command line counts as not given', () => {
-    expect(parse(['-b', '', 'worker', '--queues='], {})).toMatchObject({ broker: undefined, queues: [] });
+    expect(parse(['-b', '', 'worker'], {})).toMatchObject({ broker: undefined });
     expect(parse(['-b', '', 'worker'], { CELERY_BROKER: 'redis://h' })).toMatchObject({ broker: 'redis://h' });
   });
 
@@ -172,21 +172,39 @@ describe('options from the environment', () => {
   });
 });
 
-test.each([
-  ['dead-letter discard', '--queue', true],
-  ['dead-letter requeue', '--queue', true],
-  ['tasks rerun', '--name', true],
-  ['tasks rerun', '--search', true],
-  ['migrate', '--queues', true],
-  ['control', '--destination', true],
-  ['tasks list', '--name', false],
-])('%s warns that an empty %s makes it change everything: %s', async (path, option, warns) => {
-  let command: Command = await createProgram();
-  for (const name of path.split(' ')) command = command.commands.find((each) => each.name() === name) as Command;
-  const write = jest.spyOn(process.stderr, 'write').mockReturnValue(true);
-  command.parseOptions([option, '']);
-  readVariables(command, {});
-  const written = write.mock.calls.flat();
-  write.mockRestore();
-  expect(written).toEqual(warns ? [expect.stringContaining(`${option} is empty`)] : []);
+describe('filters', () => {
+  const ONE_VALUE = Object.entries({
+    'dead-letter list': '--queue',
+    'dead-letter discard': '--queue',
+    'dead-letter requeue': '--queue',
+    'tasks list': '--state --name --queue --worker --since --until --search',
+    'tasks rerun': '--state --name --queue --worker --since --until --search',
+    'jobs list': '--status --job-type --task --user --waits-for --waiting-step --since --until --older-than',
+    'queues tasks': '--state --name --search',
+  });
+  const LISTS = Object.entries({ purge: '-Q -X', worker: '-Q -X', migrate: '-Q -T', why: '-Q' });
+  const each = (table: [string, string][]) =>
+    table.flatMap(([path, options]) => options.split(' ').map((option): [string, string] => [path, option]));
+
+  async function parseOptions(path: string, args: string[]): Promise<Record<string, unknown>> {
+    let command: Command = await createProgram();
+    for (const name of path.split(' ')) command = command.commands.find((child) => child.name() === name) as Command;
+    command.exitOverride().configureOutput({ writeErr: () => undefined });
+    command.parseOptions(args);
+    return command.opts();
+  }
+
+  test.each(each([...ONE_VALUE, ...LISTS]))('%s refuses an empty %s', async (path, option) => {
+    await expect(parseOptions(path, [option, ' '])).rejects.toThrow('It is empty');
+  });
+
+  test.each(each(ONE_VALUE))('%s refuses a second %s', async (path, option) => {
+    const value = { '--status': 'failed', '--waits-for': 'call', '--state': 'queued' }[option] ?? '1h';
+    await expect(parseOptions(path, [option, value, option, value])).rejects.toThrow('given twice');
+  });
+
+  test('a second list adds to the first, and an empty destination is accepted as in Celery', async () => {
+    expect(await parseOptions('purge', ['-Q', 'a', '-Q', 'b,c'])).toEqual({ queues: ['a', 'b', 'c'] });
+    expect(await parseOptions('control', ['-d', ''])).toMatchObject({ destination: [] });
+  });
 });

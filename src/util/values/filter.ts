@@ -1,0 +1,44 @@
+/** Checks the filters that callers pass, because a part that is ignored selects more than the caller has chosen. */
+import { InputError } from '../../errors.ts';
+
+/** A field takes one value, a list, or one of some names. An `option` selects nothing, and is not checked. */
+type Field = 'one' | 'list' | 'option' | readonly string[];
+
+export type FilterFields<Filter> = Readonly<Record<keyof Filter, Field>>;
+
+/**
+ * Accepts an omitted filter, and fields that are undefined.
+ * @throws TypeError if the filter is not an object, or has an unknown field.
+ * @throws InputError if a value is empty, or is not of the field's kind.
+ */
+export function checkFilter<Filter>(method: string, filter: Filter | undefined, fields: FilterFields<Filter>): void {
+  if (filter === undefined) return;
+  const advice = `${method}() takes one object with ${Object.keys(fields).join(', ')}`;
+  // A list, a Map, a promise and URLSearchParams would all pass for a filter without fields.
+  if (Object.prototype.toString.call(filter) !== '[object Object]') throw new TypeError(advice);
+  for (const [path, value] of Object.entries(filter as object)) {
+    if (value === undefined) continue;
+    if (!Object.hasOwn(fields, path)) throw new TypeError(`unknown filter "${path}": ${advice}`);
+    const message = problemOf(value, fields[path as keyof Filter]);
+    if (message !== null) throw new InputError(`the filter ${path} of ${method}() ${message}`, [{ path, message }]);
+  }
+}
+
+/** Like `checkFilter`, for a call that deletes or sends. `{ ids }` must not mean everything if `ids` is missing. */
+export function checkSelection<Filter>(method: string, filter: Filter, fields: FilterFields<Filter>): void {
+  checkFilter(method, filter, fields);
+  const values = filter === undefined ? [filter] : Object.values(filter as object);
+  if (values.length > 0 && values.every((value) => value === undefined))
+    throw new InputError(
+      `the filter of ${method}() is undefined, or has only undefined values. To select all, pass {}`,
+    );
+}
+
+function problemOf(value: unknown, field: Field): string | null {
+  if (field === 'option') return null;
+  if (field === 'list') return Array.isArray(value) ? null : 'must be a list';
+  if (field !== 'one') return field.includes(value as string) ? null : `must be one of ${field.join(', ')}`;
+  if (Array.isArray(value)) return 'must be one value, not a list';
+  if (Number.isNaN(value instanceof Date ? value.getTime() : value)) return 'is not a valid time or number';
+  return value === null || value === '' ? 'is empty. Give it a value, or omit it' : null;
+}
