@@ -25,16 +25,10 @@ const FIELDS: readonly string[] = ['task', 'schedule', 'args', 'kwargs', 'option
  * @throws ConfigError that names the invalid entry and the problem.
  */
 export function readEntries(app: CoreApp): EntryDefinition[] {
-  const { entries, shadowed } = app.periodicTasks;
-  for (const name of shadowed) {
-    app.logger.warn(
-      `Periodic task key='${name}' shadowed a previous unnamed periodic task. Pass a name to addPeriodicTask to keep both.`,
-    );
-  }
   const given = new Map<string, unknown>([
     ...cleanupEntry(app.config),
     ...Object.entries(app.config.beatSchedule),
-    ...entries,
+    ...app.periodicTasks.entries,
   ]);
   return [...given].map(([name, fields]) => readEntry(name, fields));
 }

@@ -4,13 +4,14 @@
  *
  * Differs from Celery, where a failed send is lost and a crash repeats the runs of up to three minutes. Here a run is
  * written to the file as pending before it is sent, and counted only after Redis has accepted its message. The next beat
- * sends a pending run again, and Redis ignores the repetition (run.ts).
+ * sends a pending run again, and Redis ignores the repetition (run.ts). The file decides what is due, and a copy in Redis
+ * keeps several beats from sending the same run (shared-runs.ts).
  */
 import type { CoreApp } from '../client/app.ts';
 import { ClockJumps, scheduleBaseTime, SYSTEM_CLOCKS } from './clock-jumps.ts';
 import { scheduleContext } from './context.ts';
 import { readEntries } from './entries.ts';
-import type { Entry, EntryDefinition } from './entry.ts';
+import type { Entry, EntryDefinition, EntryRuns } from './entry.ts';
 import { changeOf, RunsFile, type StoredEntry, type StoredRuns } from './runs-file.ts';
 import { isPastDeadline, type Run } from './run.ts';
 import { afterChange, type ScheduleChange } from './schedule-change.ts';
@@ -19,10 +20,15 @@ import { Crontab } from './schedules/crontab.ts';
 import { Interval } from './schedules/interval.ts';
 import type { Due, ScheduleContext } from './schedules/schedule.ts';
 import { EntrySender, RETRY_SECONDS } from './send.ts';
+import { SharedRuns } from './shared-runs.ts';
 import { refusePromise } from '../util/async/refuse-promise.ts';
 
 /** Default for the maximum sleep between ticks. Same as Celery's DEFAULT_MAX_INTERVAL. */
 const MAX_INTERVAL_SECONDS = 300;
+/** Minimum time between two renewals of the copies in Redis. A renewal also restores those that Redis has lost. */
+const SYNC_MS = 60_000;
+/** Time for another beat to send a run that it has claimed. After that, this beat repeats the send. */
+const TAKEOVER_MS = 5000;
 
 interface PlannedEntry {
   readonly entry: Entry;
@@ -45,6 +51,7 @@ export class FileScheduler implements Scheduler {
   readonly #context: ScheduleContext;
   readonly #file: RunsFile;
   readonly #sender: EntrySender;
+  readonly #shared: SharedRuns;
   readonly #plan = new Map<string, PlannedEntry>();
   /** The runs that the broker has not confirmed, by entry name. It may have their messages nevertheless. */
   readonly #pending = new Map<string, Run>();
@@ -53,6 +60,9 @@ export class FileScheduler implements Scheduler {
   #sentSinceWrite = 0;
   #isUnsaved = false;
   #isClosed = false;
+  /** True until Redis has stood in for a missing file. */
+  #isProvisional = false;
+  #syncAt = -Infinity;
   /** When the scheduler was opened. Entries that have never run use this as their last run time. */
   #openedAt = 0;
 
@@ -66,6 +76,7 @@ export class FileScheduler implements Scheduler {
     this.#context = scheduleContext(app.config);
     this.#file = new RunsFile(filename, app.logger);
     this.#sender = new EntrySender(app);
+    this.#shared = new SharedRuns(app);
   }
 
   /** All entries with their run history, in no particular order. */
@@ -100,8 +111,9 @@ export class FileScheduler implements Scheduler {
    */
   async tick(): Promise<number> {
     const jump = this.#jumps.next();
+    if (jump !== 0) this.#handleClockJump(jump, this.#now());
+    if (this.#now() >= this.#syncAt && !(await this.#sync())) return RETRY_SECONDS;
     const now = this.#now();
-    if (jump !== 0) this.#handleClockJump(jump, now);
     const due: [PlannedEntry, Run][] = [];
     let next = this.#earliest();
     for (; next !== undefined && next.checkAt <= now; next = this.#earliest()) {
@@ -115,8 +127,9 @@ export class FileScheduler implements Scheduler {
     }
     this.#write();
     if (due.length > 0) {
+      const isClaimed = await Promise.all(due.map(([planned, run]) => this.#claim(planned, run, now)));
       const sending: Promise<void>[] = [];
-      for (const [planned, run] of due) {
+      for (const [planned, run] of due.filter((_, at) => isClaimed[at])) {
         sending.push(this.#send(planned, run, now));
         // The sends run concurrently, so one could overtake another. Give each a turn of the event loop before starting
         // the next, so that the messages reach the queue in order.
@@ -127,6 +140,71 @@ export class FileScheduler implements Scheduler {
     }
     if (next === undefined) return this.maxIntervalSeconds;
     return Math.min((next.checkAt - now) / 1000, this.maxIntervalSeconds);
+  }
+
+  /** Renews the copies in Redis, which replace the defaults of a missing file. Returns false in an outage. */
+  async #sync(): Promise<boolean> {
+    const sync = async ({ entry, since }: PlannedEntry): Promise<void> => {
+      const copy = await this.#shared.sync({ ...entry, lastRunAt: since }, !this.#isProvisional);
+      if (this.#isProvisional && copy !== undefined) this.#replan(this.#withRuns(entry, copy), this.#now());
+    };
+    const failure = (await Promise.allSettled([...this.#plan.values()].map(sync))).find(
+      (result) => result.status === 'rejected',
+    );
+    if (failure !== undefined) {
+      this.#sender.logOutage(failure.reason);
+      return false;
+    }
+    this.#sender.logRecovery();
+    this.#isUnsaved ||= this.#isProvisional;
+    this.#isProvisional = false;
+    this.#syncAt = this.#now() + SYNC_MS;
+    return true;
+  }
+
+  /** Returns true if this beat is to send the run. Otherwise another beat has it, or Redis is unavailable. */
+  async #claim(planned: PlannedEntry, run: Run, now: number): Promise<boolean> {
+    const { entry, since } = planned;
+    // After the clock was set back, the entry's own last run is later than `since` too.
+    const hasRun = ({ lastRunAt, totalRunCount }: EntryRuns): boolean =>
+      totalRunCount > 0 && lastRunAt > since && lastRunAt !== entry.lastRunAt;
+    const isSending = ({ pending }: StoredEntry): boolean =>
+      pending !== undefined &&
+      pending.taskId !== run.taskId &&
+      pending.at > since &&
+      !isPastDeadline(entry.schedule, pending.at, now, this.#context);
+    let copy: StoredEntry | undefined;
+    try {
+      copy = await this.#shared.claim(entry, run, (each) => hasRun(each) || isSending(each));
+    } catch (error) {
+      this.#sender.logOutage(error);
+      this.#postpone(planned, RETRY_SECONDS * 1000);
+      return false;
+    }
+    if (copy === undefined) return true;
+    this.#sender.logRecovery();
+    this.#sender.end(run);
+    this.#isUnsaved = true;
+    if (hasRun(copy) || copy.pending === undefined) {
+      this.#pending.delete(entry.name);
+      this.#replan(this.#withRuns(entry, copy), now);
+    } else {
+      this.#pending.set(entry.name, copy.pending);
+      this.#postpone(planned, TAKEOVER_MS);
+    }
+    return false;
+  }
+
+  #postpone(planned: PlannedEntry, ms: number): void {
+    this.#plan.set(planned.entry.name, { ...planned, checkAt: this.#now() + ms });
+  }
+
+  /** Returns the entry with another last run. That run settles a change of its crontab. */
+  #withRuns(entry: Entry, { lastRunAt, totalRunCount }: EntryRuns): Entry {
+    const change = this.#changes.get(entry.name);
+    if (change !== undefined && change.at > lastRunAt) this.#changes.set(entry.name, { ...change, wasDue: false });
+    else this.#changes.delete(entry.name);
+    return { ...entry, lastRunAt, totalRunCount };
   }
 
   /** Returns the pending run of a due entry, or begins one. Gives up a pending run that is no longer wanted. */
@@ -165,18 +243,13 @@ export class FileScheduler implements Scheduler {
     return Promise.resolve();
   }
 
-  async #send({ entry, since, checkAt }: PlannedEntry, run: Run, now: number): Promise<void> {
-    if (!(await this.#sender.send(entry, run))) {
-      this.#plan.set(entry.name, { entry, since, checkAt: this.#now() + RETRY_SECONDS * 1000 });
-      return;
-    }
+  async #send(planned: PlannedEntry, run: Run, now: number): Promise<void> {
+    const { entry, checkAt } = planned;
+    if (!(await this.#sender.send(entry, run))) return this.#postpone(planned, RETRY_SECONDS * 1000);
     this.#pending.delete(entry.name);
     // An inherited run keeps its time, so that it does not stand in for a run that became due while no beat was running.
     const lastRunAt = run.isInherited ? Math.min(run.at, now) : now;
-    const change = this.#changes.get(entry.name);
-    if (change !== undefined && change.at > lastRunAt) this.#changes.set(entry.name, { ...change, wasDue: false });
-    else this.#changes.delete(entry.name);
-    const ran = { ...entry, lastRunAt, totalRunCount: entry.totalRunCount + 1 };
+    const ran = this.#withRuns(entry, { lastRunAt, totalRunCount: entry.totalRunCount + 1 });
     this.#plan.set(entry.name, { entry: ran, since: lastRunAt, checkAt: run.isInherited ? now : checkAt });
     this.#isUnsaved = true;
     this.#sentSinceWrite += 1;
@@ -184,6 +257,8 @@ export class FileScheduler implements Scheduler {
     const isSyncDue = beatSyncEvery > 0 && this.#sentSinceWrite >= beatSyncEvery;
     // The next tick normally writes the file, but there is none if beat was closed during this send.
     if (isSyncDue || this.#isClosed) this.#write();
+    // After a failure the run stays pending in Redis. Another beat may repeat its send, which the broker ignores.
+    await this.#shared.count(ran, run).catch((error: unknown) => this.#sender.logOutage(error));
   }
 
   /**
@@ -197,6 +272,7 @@ export class FileScheduler implements Scheduler {
     if (stored !== null && stored.zone !== zone) {
       this.#app.logger.warn(`Reset: Timezone changed from '${stored.zone}' to '${zone}'`);
     }
+    this.#isProvisional = stored === null || stored.isProvisional === true;
     const runs = stored?.zone === zone ? stored.runs : undefined;
     const initialRuns: StoredEntry = { lastRunAt: this.#openedAt, totalRunCount: 0 };
     return definitions.map((definition) => {
@@ -226,6 +302,7 @@ export class FileScheduler implements Scheduler {
       this.#replan(isNew ? { ...entry, lastRunAt: openedAt } : entry, now);
     }
     this.#openedAt = openedAt;
+    this.#syncAt = -Infinity;
     this.#file.save(this.#snapshot());
   }
 
@@ -259,6 +336,6 @@ export class FileScheduler implements Scheduler {
       const [pending, change] = [this.#pending.get(name), this.#changes.get(name)];
       return [name, { lastRunAt, totalRunCount, pending, schedule, change }];
     });
-    return { zone: this.#context.zone, runs: new Map(runs) };
+    return { zone: this.#context.zone, runs: new Map(runs), isProvisional: this.#isProvisional || undefined };
   }
 }

@@ -30,6 +30,8 @@ export interface StoredRuns {
   /** The time zone that the schedules used when the file was written. */
   readonly zone: string;
   readonly runs: ReadonlyMap<string, StoredEntry>;
+  /** True if the file was missing, and Redis has not been reachable since to stand in for it. */
+  readonly isProvisional?: boolean | undefined;
 }
 
 /** Returns the change that applies to a stored entry whose schedule is now `schedule`: a new one, or the stored one. */
@@ -78,7 +80,7 @@ export class RunsFile {
     if (bytes.length === 0) {
       // An empty file is not an error: an operator may have created it in advance to set its permissions, or a power
       // failure may have truncated it.
-      this.#logger.warn(`beat: ${this.#path} is empty; all schedules start over`);
+      this.#logger.warn(`beat: ${this.#path} is empty, and is treated as missing`);
       return null;
     }
     if (isPythonDbm(bytes)) {
@@ -131,11 +133,11 @@ export class RunsFile {
     }
   }
 
-  #write({ zone, runs }: StoredRuns): void {
+  #write({ runs, ...header }: StoredRuns): void {
     const entries = [...runs].map(
       ([name, { schedule, ...rest }]) => [name, { ...rest, lastSchedule: schedule }] as const,
     );
-    const text = JSON.stringify({ format: FORMAT, version: 1, zone, entries: Object.fromEntries(entries) });
+    const text = JSON.stringify({ format: FORMAT, version: 1, ...header, entries: Object.fromEntries(entries) });
     if (text === this.#written) return;
     this.#warnIfShared();
     replaceFile(this.#path, text);
@@ -143,14 +145,13 @@ export class RunsFile {
   }
 
   /**
-   * Logs an error if another process has written to the file. Two beats that were started by mistake would otherwise
-   * both look healthy.
+   * Warns if another process has written to the file. A beat with other entries erases the last runs of this one.
    */
   #warnIfShared(): void {
     if (this.#written === '' || this.#isShared || !existsSync(this.#path) || isSpecial(this.#path)) return;
     this.#isShared = readFileSync(this.#path, 'utf8') !== this.#written;
     if (!this.#isShared) return;
-    this.#logger.error(`beat: another beat writes to ${this.#path}, too. If both run, everything is sent twice`);
+    this.#logger.warn(`beat: another beat writes to ${this.#path}, too. Give each its own file (-s)`);
   }
 
   /**
@@ -176,7 +177,7 @@ export class RunsFile {
         cause,
       });
     }
-    this.#logger.error(`beat: ${this.#path} is damaged and was moved to ${backupPath}; all schedules start over`);
+    this.#logger.error(`beat: ${this.#path} is damaged and was moved to ${backupPath}`);
   }
 }
 
@@ -214,19 +215,25 @@ function parse(text: string): StoredRuns | null {
   if (!isPlainObject(data) || data['format'] !== FORMAT || typeof data['zone'] !== 'string') return null;
   if (!isPlainObject(data['entries'])) return null;
   const runs = new Map<string, StoredEntry>();
-  for (const [name, stored] of Object.entries(data['entries'])) {
-    if (!isRuns(stored)) continue;
-    // Format 6 has `schedule`.
-    const { lastRunAt, totalRunCount, pending, schedule, lastSchedule = schedule, change } = stored;
-    runs.set(name, {
-      lastRunAt,
-      totalRunCount,
-      pending: readRun(pending),
-      schedule: trySchedule(lastSchedule),
-      change: readChange(change),
-    });
+  for (const [name, value] of Object.entries(data['entries'])) {
+    const stored = readStoredEntry(value);
+    if (stored !== undefined) runs.set(name, stored);
   }
-  return { zone: data['zone'], runs };
+  return { zone: data['zone'], runs, isProvisional: data['isProvisional'] === true || undefined };
+}
+
+/** Reads an entry that was stored as JSON. Returns undefined if it is invalid. */
+export function readStoredEntry(value: unknown): StoredEntry | undefined {
+  if (!isRuns(value)) return undefined;
+  // Format 6 has `schedule`.
+  const { lastRunAt, totalRunCount, pending, schedule, lastSchedule = schedule, change } = value;
+  return {
+    lastRunAt,
+    totalRunCount,
+    pending: readRun(pending),
+    schedule: trySchedule(lastSchedule),
+    change: readChange(change),
+  };
 }
 
 function trySchedule(value: unknown): Schedule | undefined {

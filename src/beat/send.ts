@@ -51,11 +51,11 @@ export class EntrySender {
       const id = await instrumentDue(this.#dueOf(entry), (headers) =>
         publishEntry(this.#app, withRun(entry, run), headers),
       );
-      this.#outage.recovered((seconds) => `beat: The broker is back after ${seconds} seconds`);
+      this.logRecovery();
       logger.debug(sentences.dueTaskSent(entry.task, id));
     } catch (error) {
       if (isOutage(error)) {
-        this.#outage.failed(errorMessage(error), sentences.beatDisconnected(errorMessage(error), RETRY_SECONDS));
+        this.logOutage(error);
         return false;
       }
       const isRefused = error instanceof RedisReplyError && error.reply === 'NOPERM';
@@ -64,8 +64,21 @@ export class EntrySender {
         : errorMessage(error);
       logger.error(sentences.dueTaskFailed(entry.name, reason), { error });
     }
-    if (!run.isInherited) this.#marks.release(run.mark);
+    this.end(run);
     return true;
+  }
+
+  /** Ends a run that this beat will not send again. */
+  end(run: Run): void {
+    if (!run.isInherited) this.#marks.release(run.mark);
+  }
+
+  logOutage(error: unknown): void {
+    this.#outage.failed(errorMessage(error), sentences.beatDisconnected(errorMessage(error), RETRY_SECONDS));
+  }
+
+  logRecovery(): void {
+    this.#outage.recovered((seconds) => `beat: The broker is back after ${seconds} seconds`);
   }
 
   #dueOf({ name, schedule }: EntryDefinition): DueEntry {

@@ -5,7 +5,8 @@
  */
 import type { AnySignature } from '../canvas/signature.ts';
 import type { PeriodicSchedule } from '../config/entries.ts';
-import { InvalidSignatureError } from '../errors.ts';
+import { ConfigError, InvalidSignatureError } from '../errors.ts';
+import { isSameValue } from '../protocol/values/same-value.ts';
 import { toWireOptions, type SendOptions } from '../tasks/options/send-options.ts';
 
 /** Options of `app.addPeriodicTask()`: the name of the entry, and the options with which beat sends the task. */
@@ -25,14 +26,11 @@ export type PeriodicCall =
 /** Workflow signatures, which cannot be scheduled directly because a schedule entry sends exactly one task. */
 const WORKFLOW_TASKS: readonly string[] = ['celery.chain', 'celery.group', 'celery.chord'];
 
+type AddedEntry = Readonly<Record<string, unknown>> & { readonly schedule: PeriodicSchedule };
+
 export class PeriodicTasks {
   /** The entries by name, in the format of `beat_schedule`. */
-  readonly entries = new Map<string, Readonly<Record<string, unknown>>>();
-  /**
-   * Names of entries that were overwritten by accident: the same call was added twice without a `name`, so both got the
-   * same default name.
-   */
-  readonly shadowed: string[] = [];
+  readonly entries = new Map<string, AddedEntry>();
 
   add(schedule: PeriodicSchedule, call: PeriodicCall, given: PeriodicOptions): string {
     const { name, args, kwargs, ...options } = given;
@@ -43,9 +41,21 @@ export class PeriodicTasks {
       );
     }
     const key = name ?? String(signature);
-    if (name === undefined && this.entries.has(key)) this.shadowed.push(key);
     const { task, options: wireOptions } = signature;
-    this.entries.set(key, { schedule, task, args: signature.args, kwargs: signature.kwargs, options: wireOptions });
+    const entry = { schedule, task, args: signature.args, kwargs: signature.kwargs, options: wireOptions };
+    const earlier = this.entries.get(key);
+    // Differs from Celery, where the later entry replaces the earlier one, which then never runs.
+    if (earlier !== undefined && !isSameValue(comparable(earlier), comparable(entry))) {
+      throw new ConfigError(
+        `addPeriodicTask: there is already a different entry "${key}". Give each its own name, as in { name: 'in the evening' }`,
+      );
+    }
+    this.entries.set(key, entry);
     return key;
   }
+}
+
+/** Replaces the schedule with its JSON, because a comparison does not see private fields. */
+function comparable(entry: AddedEntry): unknown {
+  return { ...entry, schedule: JSON.stringify(entry.schedule) };
 }

@@ -44,7 +44,7 @@ const CLOSE_TIMEOUT_MS = 5_000;
 
 export function beatCommand(): Command {
   const command = new Command('beat')
-    .description('Send periodic tasks when they are due. Run only one: two send everything twice.')
+    .description('Send periodic tasks when they are due.')
     .argument(
       '[settings...]',
       'more settings, such as timezone=Europe/Rome. You can omit beat_ at the beginning of a name',

@@ -77,10 +77,21 @@ test('addPeriodicTask overrides beat_schedule, and names an entry after its call
   expect(entries['both']).toMatchObject({ task: 'tasks.add', args: [1], kwargs: { y: 3 }, options: { queue: 'q' } });
   expect(entries['tasks.add(2, 2)']).toMatchObject({ args: [2, 2], kwargs: {}, options: { expires: 5 } });
   expect(log).toEqual([]);
+});
 
-  app.addPeriodicTask(30, add.s(2, 2));
-  expect(readEntries(app)).toHaveLength(3);
-  expect(log).toEqual([expect.stringContaining("WARNING Periodic task key='tasks.add(2, 2)' shadowed")]);
+test('addPeriodicTask accepts the same entry again, and refuses a different one with its name', () => {
+  const app = new Celeriac('a');
+  const add = app.task('tasks.add', (x: number, y: number) => x + y);
+  app.addPeriodicTask(crontab({ hour: 9 }), add.s(2, 2));
+  app.addPeriodicTask(crontab({ hour: 9 }), add.s(2, 2));
+  app.addPeriodicTask(10, add.s(1, 1), { name: 'named' });
+  expect(() => app.addPeriodicTask(crontab({ hour: 18 }), add.s(2, 2))).toThrow('different entry "tasks.add(2, 2)"');
+  expect(() => app.addPeriodicTask(10, add.s(1, 2), { name: 'named' })).toThrow(ConfigError);
+  expect(() => app.addPeriodicTask(10, add.s(1, 1), { name: 'named', queue: 'other' })).toThrow(ConfigError);
+  expect(readEntries(app).map(({ schedule, args }) => [String(schedule), args])).toEqual([
+    [String(crontab({ hour: 9 })), [2, 2]],
+    ['<freq: 10.00 seconds>', [1, 1]],
+  ]);
 });
 
 test('addPeriodicTask rejects a chain', () => {

@@ -66,7 +66,7 @@ test('an empty schedule file resets all schedules, with a warning', () => {
   const log: string[] = [];
   writeFileSync(path, '');
   expect(new RunsFile(path, keepingLogger(log)).read()).toBeNull();
-  expect(log).toEqual([`WARNING beat: ${path} is empty; all schedules start over`]);
+  expect(log).toEqual([`WARNING beat: ${path} is empty, and is treated as missing`]);
   expect(readFileSync(path, 'utf8')).toBe('');
 });
 
@@ -124,7 +124,7 @@ test('beat logs once that another beat uses the same schedule file', () => {
   first.save(after(4));
   second.save(after(5));
   first.save(after(6));
-  const told = `ERROR beat: another beat writes to ${path}, too. If both run, everything is sent twice`;
+  const told = `WARNING beat: another beat writes to ${path}, too. Give each its own file (-s)`;
   expect(log).toEqual([told, told]);
 });
 
