@@ -200,6 +200,11 @@ export function isHalfCancelled(job: Job, { record }: StoredJob): boolean {
   return job.state === PAUSED || record?.shelvedAt != null || job.isLostStopping;
 }
 
+/** Returns a notice if the job that a cancel has returned had ended before it. */
+export function lateCancelNotice({ jobId, status }: Job): string | undefined {
+  return status === 'cancelled' ? undefined : `Job ${jobId} had already ${status}, so the cancel changed nothing.`;
+}
+
 /** True for any non-empty string, because Python applications can choose job ids of any format and length. */
 export function isJobId(id: unknown): id is string {
   return typeof id === 'string' && id !== '';

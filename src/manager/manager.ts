@@ -250,8 +250,9 @@ export class JobManager {
   }
 
   /**
-   * Cancels a job and the calls for which its steps wait, and deletes its checkpoint. The status of a finished job does not
-   * change. If a failed job was resumed, this cancels and returns the job that continues it.
+   * Cancels a job and the calls for which its steps wait, and deletes its checkpoint. If a failed job was resumed, this
+   * cancels and returns the job that continues it. A cancel that comes too late changes nothing, and returns the job with
+   * the status `completed` or `failed`.
    *
    * @throws JobNotFoundError if the job does not exist.
    */
@@ -305,9 +306,6 @@ export class JobManager {
   async #cancelFailed(job: Job): Promise<Job> {
     const { store } = await this.#open();
     const { jobId: id } = job;
-    // The children of a resumed job belong to its successor, which must be stopped first.
-    if (job.resumedAs === null) await store.revokeChildren(id);
-    await store.forgetProgress(id);
     const { last } = await lastSuccessor(store, await store.readOne(id));
     if (last.id === id) return job;
     if ((await this.#findInChange(last.id)) !== null) return this.#cancel(last.id);

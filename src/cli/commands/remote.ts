@@ -14,7 +14,7 @@ import { narrowInt } from '../../protocol/values/python-number.ts';
 import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_UNAVAILABLE, EX_USAGE } from '../base/exit-codes.ts';
 import { list, seconds } from '../base/options.ts';
-import { print } from '../base/printing.ts';
+import { print, warn } from '../base/printing.ts';
 import { toDisplayReply, getPrintOptions, printReply, type PrintOptions } from '../base/replies.ts';
 import { dumpJson } from '../base/wire-json.ts';
 
@@ -72,9 +72,18 @@ function remoteCommand(kind: CommandKind, description: string): Command {
         showsReply: true,
         showsCount: kind === 'inspect',
       };
+      if (command.name === 'revoke') await warnOfRunning(app, args);
       await broadcastAndPrint(app, request, self);
     },
   );
+}
+
+/** Warns if a revoke will not stop its tasks. The workers' replies are Celery's, which do not say so. */
+async function warnOfRunning({ history }: Celeriac, ids: readonly string[]): Promise<void> {
+  const { describeRunning } = await import('../../operations/waiting/waiting-actions.ts');
+  // The revoke reports an unreachable broker.
+  const running = await history.runningAmong(ids).catch(() => []);
+  if (running.length > 0) warn(describeRunning(running));
 }
 
 /**

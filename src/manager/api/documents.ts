@@ -93,7 +93,7 @@ export const JobDocument = z
       .array(z.string())
       .optional()
       .describe(
-        'After creating a job: why it may never run. After resume and restart: what of its canvas will not go on',
+        'After creating a job: why it may never run. After resume and restart: what of its canvas will not go on. After a cancel: that it came too late',
       ),
     pause_requested: from('isPauseRequested', z.boolean()),
     worker: nullableString,

@@ -352,6 +352,12 @@ export class TaskHistory {
     return this.whileRevoking(taskIds, () => revokeWaiting(this.#ports(), taskIds, options));
   }
 
+  /** Returns those of the tasks that a worker is running. @internal */
+  async runningAmong(taskIds: readonly string[]): Promise<string[]> {
+    const { runningAmong } = await import('../waiting/waiting-actions.ts');
+    return runningAmong(this.#ports(), taskIds);
+  }
+
   /**
    * Calls `revoke`, and then ends those of the tasks that were lost, which no worker would report, and fails their chords.
    * @internal

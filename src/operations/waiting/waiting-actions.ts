@@ -4,6 +4,7 @@ import { literalPartOf } from '../../broker/places/places.ts';
 import { expire } from '../../broker/places/reschedule.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { Flags } from '../../features/history/flags.ts';
+import { pluralize } from '../../util/values/pluralize.ts';
 import { Fleet } from '../base/fleet.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { REPLY_TIMEOUT } from './waiting-list.ts';
@@ -21,6 +22,8 @@ export interface RevokeReport {
   readonly found: readonly string[];
   /** The other tasks. They were revoked as by `revoke`, but may have started or finished already. */
   readonly notFound: readonly string[];
+  /** Those of `notFound` that a worker is running, if there are any. They go on until they end or are terminated. */
+  readonly running?: readonly string[];
 }
 
 const MAX_REVOKE_DELAY_SECONDS = 0.25;
@@ -48,10 +51,17 @@ export async function revokeWaiting(
     if (seconds >= MAX_REVOKE_DELAY_SECONDS) await revoke();
   }).finally(revoke);
   // A task that acknowledges late has a message while it runs, and a revoke does not stop it.
-  const { all: reports } = await queryTasks(await Fleet.open(ports, REPLY_TIMEOUT), found);
+  const running = await runningAmong(ports, unique);
   const waiting = new Set(found);
-  for (const { taskId, place } of reports) if (place === 'running') waiting.delete(taskId);
-  return { found: [...waiting], notFound: unique.filter((id) => !waiting.has(id)) };
+  for (const id of running) waiting.delete(id);
+  const notFound = unique.filter((id) => !waiting.has(id));
+  return { found: [...waiting], notFound, ...(running.length > 0 && { running }) };
+}
+
+/** Asks the workers which of the tasks they are running. */
+export async function runningAmong(ports: OperationsPorts, ids: readonly string[]): Promise<string[]> {
+  const { all: reports } = await queryTasks(await Fleet.open(ports, REPLY_TIMEOUT), ids);
+  return [...new Set(reports.flatMap(({ taskId, place }) => (place === 'running' ? taskId : [])))];
 }
 
 /**
@@ -99,10 +109,20 @@ export async function* search(
 }
 
 /** Returns the outcome of `revokeWaiting` as sentences for the user. */
-export function describeRevoke({ found, notFound }: RevokeReport): string {
+export function describeRevoke({ found, notFound, running = [] }: RevokeReport): string {
   const count = found.length + notFound.length;
-  const revoked = `${count} ${count === 1 ? 'task' : 'tasks'} revoked.`;
-  if (notFound.length === 0) return revoked;
-  const which = count === 1 ? 'It was' : `${notFound.length} of them ${notFound.length === 1 ? 'was' : 'were'}`;
-  return `${revoked} ${which} not found waiting, and may have started or ended already.`;
+  const unseen = notFound.length - running.length;
+  const which = count === 1 ? 'It was' : `${unseen} of them ${unseen === 1 ? 'was' : 'were'}`;
+  return [
+    `${pluralize(count, 'task')} revoked.`,
+    ...(running.length === 0 ? [] : [describeRunning(running)]),
+    ...(unseen === 0 ? [] : [`${which} not found waiting, and may have started or ended already.`]),
+  ].join(' ');
+}
+
+/** Says that a revoke without terminate has not stopped these tasks. */
+export function describeRunning({ length }: readonly string[]): string {
+  return length === 1
+    ? '1 task is already running, and goes on unless you terminate it.'
+    : `${length} tasks are already running, and go on unless you terminate them.`;
 }

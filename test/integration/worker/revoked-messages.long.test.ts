@@ -169,5 +169,5 @@ test('revokeWaiting does not report a running task as found, although its messag
   const waiting = await client.sendTask('late', { queue: 'unserved' });
   await until('it runs', () => ran.includes('running'));
   const report = await client.control.revokeWaiting([running.id, waiting.id]);
-  expect(report).toEqual({ found: [waiting.id], notFound: [running.id] });
+  expect(report).toEqual({ found: [waiting.id], notFound: [running.id], running: [running.id] });
 });

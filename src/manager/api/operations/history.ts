@@ -4,6 +4,7 @@ import type { Celeriac } from '../../../app/app.ts';
 import { ForbiddenError, InputError } from '../../../errors.ts';
 import { parseStates } from '../../../features/history/query.ts';
 import { HISTORY_STATES, OPEN_STATES } from '../../../features/history/record.ts';
+import { describeRunning } from '../../../operations/waiting/waiting-actions.ts';
 import { withTimeout } from '../../../util/async/with-timeout.ts';
 import { withoutCommands } from '../../../util/values/command-advice.ts';
 import { coverageOfTasks } from '../coverage.ts';
@@ -139,7 +140,9 @@ export const HISTORY_OPERATIONS = [
         });
         await withTimeout(MAX_EXPIRE_WAIT_MS, expiring);
       }
-      return { message: `${pluralize(ids.length, 'task')} revoked.`, ids };
+      const running = terminate || ids.length === 0 ? [] : await app.history.runningAmong(ids);
+      const notice = running.length === 0 ? '' : ` ${describeRunning(running)}`;
+      return { message: `${pluralize(ids.length, 'task')} revoked.${notice}`, ids };
     },
   }),
 ];
