@@ -18,6 +18,7 @@ import { measureIdleCommands } from './scenarios/idle-commands.mjs';
 import { COMPARED, jobEntriesOf, JOBS, takeJobsTurn } from './scenarios/jobs.mjs';
 import { kinds as taskKinds, measureKinds } from './scenarios/kinds.mjs';
 import { measureLightness } from './scenarios/lightness.mjs';
+import { loopEntriesOf, LOOPS, takeLoopsTurn } from './scenarios/loops.mjs';
 import { distantEntriesOf, takeDistantTurn } from './scenarios/round-trips.mjs';
 import { SENDING, sendersOf, takeSendingTurn } from './scenarios/sending.mjs';
 import { measureStatusReads } from './scenarios/status-reads.mjs';
@@ -27,7 +28,7 @@ import { add } from './traffic/add.mjs';
 import { realistic } from './traffic/realistic.mjs';
 import { takeTurn } from './turn.mjs';
 
-const knownKinds = [...taskKinds, SENDING, JOBS];
+const knownKinds = [...taskKinds, SENDING, JOBS, LOOPS];
 
 const say = (text) => log.step('bench', `${performance.now().toFixed(0).slice(0, -3).padStart(4)} s  ${text}`);
 
@@ -88,7 +89,7 @@ async function run(options) {
   const traffic = [realistic, add].find(({ id }) => id === options.traffic);
   if (traffic === undefined) throw new UsageError(`--traffic must be realistic or add, not "${options.traffic}"`);
   const isDistant = options.latency !== undefined;
-  const isComparison = options.kind?.every((name) => name === JOBS.id) === true;
+  const isComparison = options.kind?.every((name) => name === JOBS.id || name === LOOPS.id) === true;
   // DBOS needs a download and PostgreSQL, so it runs only on request.
   const hasDbos = options.kind?.includes(JOBS.id) === true;
   if (!hasDbos && options.only?.includes('dbos')) throw new UsageError('--only: dbos runs only with --kind jobs');
@@ -122,6 +123,7 @@ async function run(options) {
     };
     const sending = await measure(takeSendingTurn, includes(SENDING) ? sendersOf(chosen) : []);
     const jobs = await measure(takeJobsTurn, includes(JOBS) ? jobEntriesOf(chosen) : []);
+    const loops = await measure(takeLoopsTurn, options.kind?.includes(LOOPS.id) ? loopEntriesOf(chosen) : []);
     const distant = await measure(takeDistantTurn, isDistant ? distantEntriesOf(chosen) : []);
 
     const reads = ours ? await measureStatusReads(ours, environment, options) : undefined;
@@ -142,6 +144,7 @@ async function run(options) {
       kinds,
       sending,
       jobs,
+      loops,
       distant,
       reads,
       light,
@@ -155,7 +158,7 @@ async function run(options) {
     writeFileSync(file, `${JSON.stringify({ ...report, turns: Object.fromEntries(turns) }, undefined, 2)}\n`);
     console.log(markdown(report));
     const isCorrect =
-      [...rows, ...sending, ...jobs, ...distant].every(({ wrong }) => wrong.length === 0) &&
+      [...rows, ...sending, ...jobs, ...loops, ...distant].every(({ wrong }) => wrong.length === 0) &&
       [...flat, ...kinds, reads, light].every((point) => !point?.wrong);
     return isCorrect ? 0 : 1;
   } finally {

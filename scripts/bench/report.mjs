@@ -60,6 +60,7 @@ function table(head, lines) {
 /** @returns {string} markdown */
 export function markdown(report) {
   const { machine, options, traffic, rows, flat, kinds, sending, jobs, distant, reads, light, idle, goals } = report;
+  const { loops = [] } = report;
   const parts = [`${machine}.`];
   const contenders = [
     `Medians of ${options.rounds} round(s) of ${traffic}:`,
@@ -130,6 +131,22 @@ export function markdown(report) {
         ]),
       ),
       ...describePersistence(jobs),
+    );
+  }
+  if (loops.length > 0) {
+    parts.push(
+      `Items that do nothing, medians of ${options.rounds} round(s):`,
+      table(
+        ['kind, contender', 'items/s', 'CPU us/item', '± %', 'Redis us/item', 'bytes written/item'],
+        loops.map((row) => [
+          labelOf(row),
+          number(row.tasksPerSecond),
+          number(row.cpuMicroseconds, 1),
+          number(row.cpuSpreadPercent),
+          number(row.redisMicroseconds, 1),
+          number(row.receivedBytes),
+        ]),
+      ),
     );
   }
   if (distant.length > 0) {

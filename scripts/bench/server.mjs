@@ -38,6 +38,9 @@ export async function startServer(log, latencyMs) {
       return (seconds('used_cpu_user') + seconds('used_cpu_sys')) * 1e6;
     },
 
+    /** Returns the bytes that the server has received since it started. */
+    receivedBytes: async () => Number(/^total_net_input_bytes:(\d+)/m.exec(await admin.info('stats'))[1]),
+
     /** Empties the server for the next contender. */
     flush: () => admin.flushall('SYNC'),
 

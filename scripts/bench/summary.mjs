@@ -10,6 +10,7 @@ const figures = [
   'tripP99Ms',
   'peakMebibytes',
   'promotedBytes',
+  'receivedBytes',
   'startUpMs',
   'roundTrips',
 ];

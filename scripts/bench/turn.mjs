@@ -36,6 +36,7 @@ export async function drain({ server, workload, tree, count, kind, milliseconds 
   await workload.stage(count, kind?.());
   await sleep(SETTLE_MS);
   const redisBefore = await server.cpuMicroseconds();
+  const receivedBefore = await server.receivedBytes?.();
   const cpuBefore = tree.cpuMicroseconds();
   const start = performance.now();
   await workload.release();
@@ -61,7 +62,8 @@ export async function drain({ server, workload, tree, count, kind, milliseconds 
   const seconds = (performance.now() - start) / 1000;
   const cpuMicroseconds = (tree.cpuMicroseconds() - cpuBefore) / count;
   const redisMicroseconds = ((await server.cpuMicroseconds()) - redisBefore) / count;
-  return { tasks: count, seconds, tasksPerSecond: count / seconds, cpuMicroseconds, redisMicroseconds };
+  const receivedBytes = ((await server.receivedBytes?.()) - receivedBefore) / count;
+  return { tasks: count, seconds, tasksPerSecond: count / seconds, cpuMicroseconds, redisMicroseconds, receivedBytes };
 }
 
 /**

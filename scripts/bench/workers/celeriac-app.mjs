@@ -1,4 +1,5 @@
 /** The benchmark's tasks for celeriac. Broker and result backend come from CELERY_BROKER_URL, CELERY_RESULT_BACKEND. */
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac } from '../../../dist/index.js';
 import { realisticTasks } from './realistic-tasks.mjs';
@@ -62,6 +63,27 @@ app.task('bench.add_in_children', { bind: true, job: true }, async (task, x, y) 
   );
   return (a + b + c) / 3;
 });
+
+const rowsOf = (length) => Array.from({ length }, (_, at) => ({ id: randomUUID(), at }));
+const list = (task, length) => task.processWithCheckpoints(rowsOf(length), () => undefined);
+function cursor(task, length, each = () => undefined) {
+  const rows = rowsOf(length);
+  const read = (after) => rows.slice(after + 1, after + 1001);
+  return task.processWithCursor({ start: -1, read, cursorOf: ({ at }) => at }, each);
+}
+
+for (const [name, loop] of Object.entries({
+  'list-10k': (task) => list(task, 10_000),
+  'list-100k': (task) => list(task, 100_000),
+  'cursor-10k': (task) => cursor(task, 10_000),
+  'cursor-100k': (task) => cursor(task, 100_000),
+  'cursor-sends': (task) => cursor(task, 20_000, ({ id }) => app.sendTask('mail', { args: [id], queue: 'mails' })),
+})) {
+  app.task(`bench.${name}`, { bind: true, job: true }, async (task, x, y) => {
+    await task.step('all', () => loop(task));
+    return x + y;
+  });
+}
 
 /** A job that outlasts the measurement. */
 app.task('bench.job', { bind: true, job: true }, (task) =>

@@ -72,6 +72,7 @@ export class RunCheckpoint extends Checkpoint {
         this.#text = undefined;
         return this.saveWithResults(data, results);
       },
+      saveResults: (results) => this.saveResults(results),
       loadResults: () => this.loadResults(),
     };
   }

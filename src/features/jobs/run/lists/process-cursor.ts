@@ -11,8 +11,6 @@ import { SharedState } from './shared-state.ts';
 
 const DEFAULT_EVERY = 1000;
 const SAVE_INTERVAL_MS = 1000;
-/** A round trip for each item would take longer than reading a row. */
-const PAUSE_CHECK_INTERVAL_MS = 20;
 /** Bounds the memory and the checkpoint while one slow item holds the cursor back. */
 const MAX_ITEMS_AHEAD = 1000;
 
@@ -92,7 +90,6 @@ export async function processCursor<Item, Cursor, State>(
   /** The same from earlier runs, until this run has read those items. */
   const skipped = new Set(saved.ahead);
   let unsaved = { count: 0, since: performance.now() };
-  let checkedAt = -Infinity;
 
   function write(more: object): Promise<void> {
     const finished = [...ahead.values(), ...skipped];
@@ -142,9 +139,6 @@ export async function processCursor<Item, Cursor, State>(
   await loop.run(entries(), {
     isFull: () => ahead.size >= MAX_ITEMS_AHEAD,
     paused: () => [processed, total, `Paused after ${processed}`],
-    isPauseAsked: () =>
-      performance.now() - checkedAt >= PAUSE_CHECK_INTERVAL_MS &&
-      ports.isPauseAsked().finally(() => (checkedAt = performance.now())),
     process: async ({ item, index, cursor: own }, activity) => {
       if (!skipped.delete(own)) {
         const work = (): unknown => each(item, index, state?.value as State);

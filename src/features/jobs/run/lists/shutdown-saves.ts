@@ -14,13 +14,15 @@ export interface Shutdown {
 }
 
 interface Loop {
-  readonly save: () => Promise<void>;
+  readonly save: (isWhole: boolean) => Promise<void>;
   /** Resolves when the earlier saves have ended. */
   readonly saved: () => Promise<void>;
 }
 
 export class ShutdownSaves {
   hasUnsavedItems = false;
+  /** False if the last save may have stored only what was new, which a successor that runs Python would not see. */
+  isWhole = true;
   readonly #shutdown: Shutdown;
   readonly #loop: Loop;
   #firstSaveAt: number | undefined;
@@ -40,11 +42,12 @@ export class ShutdownSaves {
     await this.#loop.saved().catch(() => undefined);
     // An item that is just ending is in the state already, but not yet among the finished ones. It would be counted twice.
     if (!isAfterItem) await endOfTurn();
-    if (!this.hasUnsavedItems) return;
+    const needsWhole = !isAfterItem || this.#shutdown.isCold;
+    if (!this.hasUnsavedItems && (this.isWhole || !needsWhole)) return;
     const startedAt = performance.now();
     const allowedMs = (startedAt - (this.#firstSaveAt ??= startedAt)) * MAX_SHARE_OF_TIME;
     if (this.#spentMs > allowedMs && !this.#shutdown.isCold) return;
-    await this.#loop.save().catch(() => undefined);
+    await this.#loop.save(needsWhole).catch(() => undefined);
     this.#spentMs += performance.now() - startedAt;
   }
 }
