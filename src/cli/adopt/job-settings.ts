@@ -12,12 +12,14 @@ const KEYWORDS = 'celeriac_python_resumes';
 /** @param earlier - the present settings.json. Its workers may have stored jobs, which another prefix would hide. */
 export function withJobSettings(adoption: Adoption, earlier: Options): Adoption {
   const { variables, tasks, findings } = adoption;
-  const keywords = tasks.flatMap(({ name: task, parameters }) => {
+  const keywords = tasks.flatMap(({ name: task, parameters, isBound }) => {
     const keyword = CHECKPOINT_KEYWORDS.find((each) => parameters.some(({ name }) => name === each));
-    return keyword === undefined ? [] : [[task, keyword] as const];
+    // A bound task may save a checkpoint under its own id. Without an entry, its resume would bring it `resume_from`.
+    const refusesAny = isBound && !parameters.some(({ kind }) => kind === 'kwargs');
+    return keyword === undefined && !refusesAny ? [] : [[task, keyword ?? null] as const];
   });
   // A job manager in Python passes these keywords, and writes its keys without a prefix.
-  const hasManager = keywords.length > 0;
+  const hasManager = keywords.some(([, keyword]) => keyword !== null);
   const settings: Options = { ...adoption.settings, ...(hasManager && { [KEYWORDS]: Object.fromEntries(keywords) }) };
   const optionsOf = (name: SettingName): Options =>
     (settings[name] ?? variables[environmentVariable(name)] ?? {}) as Options;

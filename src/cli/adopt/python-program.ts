@@ -61,7 +61,7 @@ export function cannotRun(python: string, error: Error): CommandError {
 export function cannotLoad(python: string, app: string, stderr: string, ending: string): CommandError {
   const advice = stderr.includes("No module named 'celery'")
     ? "Name the app's Python with --python."
-    : 'If you run celery in another folder, name that with --workdir.';
+    : 'If you run celery in another folder, add --workdir THAT_FOLDER --out "$PWD".';
   const reason = stderr.trimEnd() || `Python exited with ${ending} and returned no result.`;
   return new CommandError(
     EX_USAGE,

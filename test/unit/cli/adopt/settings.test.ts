@@ -178,6 +178,14 @@ test('the parameter in which each task takes its checkpoint is written', () => {
   expect(written('total')).toEqual({});
 });
 
+test('beside such a task, a bound one that takes no checkpoint is written too', () => {
+  const bound = (name: string, kind: string) => ({ ...taking(''), name, isBound: true, parameters: [{ name, kind }] });
+  const tasks = [taking('resume_from'), bound('plain', 'positional'), bound('open', 'kwargs')] as PythonTask[];
+  expect(withJobSettings(adoptFrom('5.6.3', {}, tasks), {}).settings).toEqual({
+    celeriac_python_resumes: { 'shop.rows': 'resume_from', plain: null },
+  });
+});
+
 test.each([
   ['no key prefix', {}, [], {}, undefined],
   ['a prefix for its results', PREFIXED, [], {}, 'shop_'],

@@ -40,7 +40,7 @@ test.each([
   await expect(pythonSide(script).loaded).rejects.toMatchObject({
     exitCode: 2,
     message: expect.stringMatching(
-      `^${reason}\n\nError: .* cannot load the app shop\\. Nothing was written\\. .* --workdir\\.$`,
+      `^${reason}\n\nError: .* cannot load the app shop\\. Nothing was written\\. .* --workdir THAT_FOLDER --out "\\$PWD"\\.$`,
     ),
   });
 });
