@@ -2,11 +2,12 @@
 import type { AnyNode } from 'acorn';
 
 /**
- * Parses the source text of a default value if it is `true`, `false`, `null` or an integer. Returns undefined for
- * anything else.
+ * Parses the source text of a default value if it is `true`, `false`, `null`, `[]` or an integer. Returns undefined
+ * for anything else.
  */
 export function literalOfWord(word: string): unknown {
   if (word === 'null') return null;
+  if (word === '[]') return [];
   if (word === 'true' || word === 'false') return word === 'true';
   return /^-?\d+$/u.test(word) ? Number(word) : undefined;
 }

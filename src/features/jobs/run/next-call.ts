@@ -7,6 +7,7 @@ import { IllegalStateError } from '../../../errors.ts';
 import { warnOnce } from '../../../log/warn-once.ts';
 import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
 import { partsOf, type TaskContext } from '../../../tasks/context/context.ts';
+import { describe } from '../../../tasks/options/row.ts';
 import { isIgnore, isPause, isRetry, isSuspension, type RetryPlan } from '../../../tasks/outcome/predicates.ts';
 import { withoutAutoretry } from '../../../tasks/retry.ts';
 import { checkpointOfRun, isEmptyCheckpoint } from '../store/format/checkpoint-format.ts';
@@ -18,7 +19,7 @@ import { StartArguments } from './start-arguments.ts';
 import { asText } from '../../../protocol/values/as-text.ts';
 
 const RETRY_REFUSED =
-  "changes the arguments (a change in place counts), but would inherit the saved position or steps, and so could skip work. Add the option checkpoint: 'keep' to go on from there, or checkpoint: 'clear' to start anew";
+  "changes the arguments (also by a change in place, or by passing on a default that is no literal), but would inherit the saved position or steps, and so could skip work. Add the option checkpoint: 'keep' to go on from there, or checkpoint: 'clear' to start anew";
 const REPLACEMENT_REFUSED =
   "the replacement has another task or other arguments, but would inherit the saved position, and so could skip work. Call replace(signature, { checkpoint: 'keep' }) to go on from there, or with checkpoint: 'clear' to start anew";
 const STEPS_NOT_KEPT = "a replacement cannot keep steps. Use retry({ args, checkpoint: 'keep' })";
@@ -54,6 +55,7 @@ export class NextCall {
    */
   async prepareRetry(error: unknown): Promise<void> {
     const { checkpoint, stop } = this.#ports;
+    if (isRetry(error)) checkChoice(error.plan.checkpoint);
     if (!this.#mayHaveProgress || isSuspension(error) || isPause(error) || isIgnore(error)) return;
     if (!isRetry(error)) return partsOf(this.#task).task.options.autoretryFor?.length ? this.#restore() : undefined;
     const { plan, exc } = error;
@@ -71,6 +73,7 @@ export class NextCall {
    * @param isDeleted - true if the checkpoint is deleted by default
    */
   async checkReplacement(signature: object, choice: RetryPlan['checkpoint'], isDeleted: boolean): Promise<void> {
+    checkChoice(choice);
     const { stop } = this.#ports;
     const isChanged = (): Promise<boolean> => this.#arguments.differFromReplacement(signature);
     if (stop.reason !== undefined && (await isChanged())) stop.throwIfGoneOn();
@@ -119,6 +122,12 @@ export class NextCall {
     const reading = this.#ports.reader().readAll();
     return this.#ports.progress.isUsed ? reading : reading.catch(() => ({ checkpoint: null, fields: {} }));
   }
+}
+
+/** A misspelled `clear` would keep the position. */
+function checkChoice(choice: unknown): void {
+  if (choice != null && choice !== 'keep' && choice !== 'clear')
+    throw refusal(`the option checkpoint must be 'keep' or 'clear', not ${describe(choice)}`);
 }
 
 function refusal(message: string): IllegalStateError {

@@ -287,6 +287,14 @@ describe('other arguments', () => {
     await expect(play(runs)).rejects.toThrow(/checkpoint: 'keep'.*checkpoint: 'clear'/u);
   });
 
+  test.each<[string, Action]>([
+    ['retry', retryWith({ checkpoint: 'Clear' as 'clear' })],
+    ['snooze', snooze('Clear' as 'clear')],
+    ['replace', replace('Clear' as 'clear')],
+  ])('%s refuses a misspelled choice, which would keep the position', async (_name, action) => {
+    await expect(play([[save(position), action]])).rejects.toThrow(`must be 'keep' or 'clear', not "Clear"`);
+  });
+
   test.each<[string, Action[], unknown]>([
     ['a retry that keeps it', [retryWith({ args, checkpoint: 'keep' })], position],
     ['a retry that clears it', [retryWith({ args, checkpoint: 'clear' })], null],
@@ -311,7 +319,9 @@ describe('other arguments', () => {
     const options = { bind: true, job: true } as const;
 
     test('are the same if a literal default is written out', async () => {
-      const job = shop.app.task('literal', options, (task, id: number, size = 10) => once(task, { args: [id, size] }));
+      const job = shop.app.task('literal', options, (task, id: number, size = 10, tags = []) =>
+        once(task, { args: [id, size, tags] }),
+      );
       await shop.start();
       expect(await (await job.delay(1)).get()).toBe(0);
     });

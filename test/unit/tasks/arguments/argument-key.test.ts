@@ -4,6 +4,7 @@ import { z } from 'zod';
 import { ConfigError } from '../../../../src/errors.ts';
 import { DateTime, Uuid } from '../../../../src/protocol/values/typed-values.ts';
 import { BadKey, checkKeyNames, isKeyNames, keyReader } from '../../../../src/tasks/arguments/argument-key.ts';
+import { keyText } from '../../../../src/tasks/arguments/key-text.ts';
 import { defineTask } from '../../../support/define-task.ts';
 
 const task = defineTask('tasks.export', {}, (tenant_id: string, order: object, page = 1) => [tenant_id, order, page]);
@@ -15,6 +16,7 @@ const reasonOf = (key: string | BadKey): string => (key instanceof BadKey ? key.
 test.each<[handler: (...args: never[]) => unknown, by: string, key: string]>([
   [(page = -1) => page, 'page', '-1'],
   [(full = false) => full, 'full', 'false'],
+  [(tags = []) => tags, 'tags', keyText([])],
   [(region = 'eu') => region, 'region', 'eu'],
   [(where = { shop: { ids: [7] } }) => where, 'where.shop.ids.0', '7'],
   [(region = process.title) => region, 'region', 'has no argument region'],
