@@ -22,6 +22,7 @@ import { defineTask } from '../tasks/task.ts';
 import { TaskContext } from './context.ts';
 import { Control } from './control.ts';
 import { checkScope, passedHeadersOf, sendingWith } from '../tasks/context/passed-headers.ts';
+import { batches } from '../features/batches/feature.ts';
 import { defineBatch } from '../features/batches/define.ts';
 import type { DefineBatch } from '../features/batches/typing.ts';
 import { checkFilter } from '../util/values/filter.ts';
@@ -30,7 +31,7 @@ import { checkFilter } from '../util/values/filter.ts';
  * The features that take part in sending and in the runs of tasks. A worker uses this list and not its app's, because
  * the app may come from another installed copy of the package.
  */
-export const FEATURES: readonly Feature[] = [jobs, admission, { runtime: () => ({ Context: TaskContext }) }];
+export const FEATURES: readonly Feature[] = [jobs, admission, batches, { runtime: () => ({ Context: TaskContext }) }];
 
 /** The task options of the core and of all features, for code that has no app. */
 export const TASK_OPTIONS = optionTable(FEATURES);
@@ -113,7 +114,7 @@ export class Celeriac extends CoreApp {
    * Calls `work`, and gives this scope to every task that it sends, even after an `await`. Example:
    * `app.withScope({ tenant: 'acme' }, () => bill.delay(7))`
    *
-   * @param scope - values for headers in `celeriac_scope_headers` or `celeriac_passed_headers`. Null stands for none.
+   * @param scope - values for headers in `celeriac_scope_headers` or `celeriac_passed_headers`. Null stands for none, as in `{ tenant: null }`.
    * @throws InputError if neither setting lists a header, or if a value is undefined, empty, NaN or a promise.
    */
   withScope<Result>(scope: Readonly<Record<string, unknown>>, work: () => Result): Result {

@@ -1,6 +1,7 @@
 /** The base class of class-based handlers. Counterpart: celery/app/task.py Task with `base=`, 5.6.3. */
 import { type Checkpoint } from '../features/jobs/run/journal/checkpoint.ts';
-import { currentTask, type RetryOptions, type TaskLogger } from '../tasks/context/context.ts';
+import { type RetryOptions, type TaskLogger } from '../tasks/context/context.ts';
+import { OWN_RUN, runOf } from '../tasks/context/run-view.ts';
 import type { TaskContext } from './context.ts';
 import { type Retry } from '../tasks/outcome/predicates.ts';
 import { type TaskRequest } from '../tasks/outcome/request.ts';
@@ -8,15 +9,20 @@ import { type Resource } from '../tasks/context/resources.ts';
 
 /**
  * Base class for handlers that provides `this.request`, `this.retry()` and so on, like `self` in a bound Python task.
- * These members look up the current task, so they work in `run`, in hooks, and in any code that those call.
+ * These members belong to the run, and work in `run`, in hooks, and in any code that those call.
  */
 export abstract class TaskHandler<App = unknown> {
+  static {
+    // Not a declared member, which would become part of the public class.
+    Object.defineProperty(this.prototype, OWN_RUN, { value: undefined });
+  }
+
   /** The task's code. It receives the call's arguments, and its return value is the result. */
   abstract run(...args: never[]): unknown;
 
   /** The running task. @throws IllegalStateError outside of a run. */
   get task(): TaskContext<App> {
-    return currentTask() as TaskContext<App>;
+    return runOf(this) as TaskContext<App>;
   }
 
   /** The id, arguments, retry count and headers of the call that is running. */

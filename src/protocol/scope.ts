@@ -22,6 +22,12 @@ export function headerValue(headers: Headers | undefined, name: string): unknown
   return Object.hasOwn(all, name) ? (all[name] ?? undefined) : undefined;
 }
 
+/** Returns true if a message names its scope. A header that is null counts, because it says "no tenant". */
+export function hasScopeHeader(config: ScopeConfig, headers: Headers): boolean {
+  const all = joinedHeaders(headers);
+  return config.celeriacScopeHeaders.some((name) => Object.hasOwn(all, name) && all[name] !== undefined);
+}
+
 /** Returns the scope headers that a message has, with their values as text. Returns undefined if it has none. */
 export function scopeOf(config: ScopeConfig, headers: Headers | undefined): Record<string, string> | undefined {
   const entries = config.celeriacScopeHeaders.flatMap((name) => {

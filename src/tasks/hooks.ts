@@ -33,6 +33,7 @@ import {
   hasOutcomeReceivers,
 } from './run-signals.ts';
 import { runAsHook } from './context/write-guard.ts';
+import { viewsOf } from './context/run-view.ts';
 
 export { recordThrown as keepThrown, lastThrown };
 
@@ -78,10 +79,13 @@ export function collectHooks(taskName: string, options: TaskHooks, instance: obj
 }
 
 function methodOf(taskName: string, instance: object | null, name: string): unknown {
-  const method: unknown = instance === null ? undefined : Reflect.get(instance, name);
+  if (instance === null) return undefined;
+  const method: unknown = Reflect.get(instance, name);
   if (method === undefined) return undefined;
-  if (typeof method === 'function') return method.bind(instance) as unknown;
-  throw new ConfigError(`task "${taskName}": the member ${name} of its class must be a method, not ${typeof method}`);
+  if (typeof method !== 'function')
+    throw new ConfigError(`task "${taskName}": the member ${name} of its class must be a method, not ${typeof method}`);
+  const viewOf = viewsOf(instance);
+  return (context: TaskContext, ...rest: unknown[]): unknown => method.call(viewOf(context), context, ...rest);
 }
 
 /** Returns true if the task has a hook that runs after the result is stored. */

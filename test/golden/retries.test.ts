@@ -126,6 +126,7 @@ async function retried(pair: Pair): Promise<Attempt> {
   const published: Envelope[] = [];
   const sender = new Sender(
     {
+      definitionOf: () => undefined,
       optionTable: optionTable(),
       config: () => config,
       queues: () => new Queues(config),

@@ -10,6 +10,7 @@ import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 import { jsonDict, jsonList, futureDateTime, seconds, secondsOrDateTime, wholeNumber } from '../base/options.ts';
 import { print, printJson, warn } from '../base/printing.ts';
 import { printResult } from './result.ts';
+import { sendingForOperator } from '../../tasks/context/passed-headers.ts';
 
 interface CallFlags {
   readonly args: unknown[];
@@ -57,7 +58,7 @@ export function callCommand(): Command {
       try {
         const { json, wait, ...options } = flags;
         await checkCall(app, name, flags);
-        const result = await app.sendTask(name, options);
+        const result = await sendingForOperator(app.config, () => app.sendTask(name, options));
         if (wait !== undefined) void warnIfUnserved(app, result);
         if (wait !== undefined) await printResult(result, { timeout: wait === true ? undefined : wait, json });
         else if (json === true) printJson({ task_id: result.id });

@@ -31,6 +31,7 @@ export const admission: Feature = {
     const findUnique = uniqueSending(app, parts, writer);
     return {
       pushFor: (headers) => findUnique(headers)?.push,
+      sharingOf: ({ options }) => options.unique && 'unique',
       send(taskName, options, next) {
         if (options.debounce === undefined) return undefined;
         const { config } = app;

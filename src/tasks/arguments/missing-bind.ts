@@ -18,24 +18,23 @@ export function bindHint(handler: object, parameters: readonly Parameter[]): str
 }
 
 /**
- * Returns `call`, wrapped so that a failed use of the first argument as the context gets the hint. A handler without
+ * Returns `handler`, wrapped so that a failed use of the first argument as the context gets the hint. A handler without
  * such a use is not wrapped.
  */
 export function withBindHint(
-  call: (...args: unknown[]) => unknown,
-  handler: object,
+  handler: (...args: unknown[]) => unknown,
   parameters: readonly Parameter[],
-): typeof call {
+): typeof handler {
   const hint = bindHint(handler, parameters);
   const name = parameters[0]?.name ?? '';
-  if (hint === undefined || ![CONTEXT_CALL, CONTEXT_MEMBER].some((use) => isUsed(name, handler, use))) return call;
+  if (hint === undefined || ![CONTEXT_CALL, CONTEXT_MEMBER].some((use) => isUsed(name, handler, use))) return handler;
   const explain = (error: unknown): never => {
     if (isFailedUse(error, name) && !error.message.endsWith(hint)) replaceMessage(error, error.message + hint);
     throw error;
   };
-  return (...args) => {
+  return function (this: unknown, ...args) {
     try {
-      const value = call(...args);
+      const value = handler.apply(this, args);
       return value instanceof Promise ? value.catch(explain) : value;
     } catch (error) {
       return explain(error);

@@ -4,6 +4,7 @@
  */
 import { IllegalStateError } from '../../errors.ts';
 import type { TaskContext } from './context.ts';
+import { bindToRun } from './passed-headers.ts';
 
 /**
  * A function that wraps a task run. `next()` calls the remaining middleware, `beforeStart` and the handler, and
@@ -34,7 +35,7 @@ export async function callThrough(
     return value;
   }
   const calls: Promise<unknown>[] = [];
-  const returned: unknown = await layer(task, () => {
+  const next = bindToRun(task, () => {
     const running = callThrough(inner, task, handler, follow);
     const call = follow?.(running) ?? running;
     // The middleware may never await the promise that `next()` returns, for example after a timeout of its own. Attach
@@ -43,6 +44,7 @@ export async function callThrough(
     calls.push(call);
     return call;
   });
+  const returned: unknown = await layer(task, next);
   if (returned !== undefined) return returned;
   if (calls.length > 0) return calls.at(-1);
   throw new IllegalStateError(

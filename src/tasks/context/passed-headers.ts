@@ -9,7 +9,7 @@ import { InputError } from '../../errors.ts';
 import { joinedHeaders } from '../../protocol/task-message.ts';
 import { globalSingleton } from '../../util/values/global-singleton.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
-import { findCurrentTask } from './context.ts';
+import { findCurrentTask, isWorkerCode, runAsCurrent, type TaskContext } from './context.ts';
 import { forwarded } from '../../protocol/forwarding.ts';
 
 type Headers = Readonly<Record<string, unknown>>;
@@ -19,7 +19,10 @@ export type HeaderConfig = Pick<Config, 'celeriacPassedHeaders' | 'celeriacScope
 const NO_NAMES: HeaderConfig = { celeriacPassedHeaders: [], celeriacScopeHeaders: [] };
 
 /** `task` is the task that was current when the headers were set. */
-const overrides = globalSingleton('sendingWith', () => new AsyncLocalStorage<{ headers: Headers; task: unknown }>());
+const overrides = globalSingleton(
+  'sendingWith',
+  () => new AsyncLocalStorage<{ headers: Headers; task: unknown } | undefined>(),
+);
 
 /** Returns the settings of a run's app, whose type this layer does not know. A runtime need not have an app. */
 export function headerConfigOf(app: unknown): HeaderConfig {
@@ -30,6 +33,27 @@ export function headerConfigOf(app: unknown): HeaderConfig {
 export function sendingWith<Result>(config: HeaderConfig, headers: Headers, work: () => Result): Result {
   // Once it is used, an AsyncLocalStorage slows down every promise of the process.
   return passesNone(config) ? work() : overrides.run({ headers, task: findCurrentTask() }, work);
+}
+
+/** Calls `work`, which sends an operator's call. That has the scope that the operator gives, and may have none. */
+export function sendingForOperator<Result>(config: HeaderConfig, work: () => Result): Result {
+  return sendingWith(config, currentHeaders() ?? {}, work);
+}
+
+/** Returns true if the app has scopes, and the caller is outside any scope or task. */
+export function isOutsideScope(config: HeaderConfig): boolean {
+  return config.celeriacScopeHeaders.length > 0 && currentHeaders() === undefined && !isWorkerCode();
+}
+
+/**
+ * Returns a function that calls `work` with `task` as the current task, and with the present scope. A shared queue
+ * starts each function where the previous one has ended, which is in the async context of another run.
+ *
+ * It does not restore the whole async context, which would drop a transaction that the queued function has just opened.
+ */
+export function bindToRun<Result>(task: TaskContext, work: () => Result): () => Result {
+  const override = overrides.getStore();
+  return () => (findCurrentTask() === task ? work() : runAsCurrent(task, () => overrides.run(override, work)));
 }
 
 /** Returns the headers from which a call that is sent here inherits. */

@@ -4,7 +4,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from '@jest/globals';
-import { Celeriac, chain, chord, currentTask, signals } from '../../../src/index.ts';
+import { Celeriac, chain, chord, crontab, currentTask, signals, TaskHandler } from '../../../src/index.ts';
+import { publishEntry } from '../../../src/beat/send.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
@@ -31,7 +32,7 @@ async function shop(settings: Record<string, unknown> = {}) {
   return {
     ...{ url, app, manager, runs, note, fails },
     step: app.task('step', note),
-    as: <T>(name: string, work: () => T): T => app.withScope({ Tenant: name }, work),
+    as: <T>(name: string | null, work: () => T): T => app.withScope({ Tenant: name }, work),
     start: async (concurrency = 10) => autoClose(await startTestWorker(app, { concurrency })),
     ask: async (path: string, body?: object) => (await api.ask(keyOf('root'), body ? 'POST' : 'GET', path, body)).body,
     failFor: async (name: string): Promise<string> => {
@@ -55,12 +56,87 @@ test('cache, unique and debounce merge the calls of one scope only', async () =>
     await Promise.all([cached.delay(7), unique.delay(7), single.delay()]);
     await app.sendTask('step', { args: ['debounced'], debounce: { key: 7, wait: 0.1 } });
   };
-  await Promise.all([as('a', calls), as('b', calls), as('a', calls), calls()]);
+  await Promise.all([as('a', calls), as('b', calls), as('a', calls), as(null, calls)]);
   await (await start(1)).idle({ ...WAIT, scheduled: true });
   const each = ['cached7', 'debounced', 'single', 'unique7'].flatMap((task) =>
     ['a', 'b', 'none'].map((name) => `${task} ${name}`),
   );
   expect(runs.sort()).toEqual(each);
+});
+
+test('a call that shares something is refused outside any scope, and so is a workflow with one', async () => {
+  const { app, manager, step, as } = await shop();
+  const cached = app.task('cached', { cache: { key: '{id}' } }, (id: number) => id);
+  const unique = app.task('unique', { unique: {} }, () => null);
+  const batched = app.batch('batched', { size: 2, wait: 1 }, (calls: [id: number][]) => calls);
+  const sends: [string, () => Promise<unknown>][] = [
+    ['"cached" is cached', () => cached.delay(7)],
+    ['"unique" is unique', () => app.sendTask('unique')],
+    ['"unique" is unique', () => manager.createJob(unique)],
+    ['"batched" is batched', () => batched.delay(7)],
+    ['"step" is debounced', () => step.applyAsync({ args: ['x'], debounce: { key: 7, wait: 1 } })],
+    ['"unique" is unique', () => chain(step.si('x'), step.si('x'), unique.si()).applyAsync()],
+    ['"unique" is unique', () => chord([step.si('x')], chain(step.si('x'), unique.si())).applyAsync()],
+    ['"unique" is unique', () => step.applyAsync({ args: ['x'], linkError: unique.si() })],
+  ];
+  for (const [text, send] of sends) await expect(send()).rejects.toThrow(`${text}, and is sent outside any scope`);
+  expect(await app.broker.command('LLEN', 'celery')).toBe(0);
+  expect((await manager.listJobs()).jobs).toEqual([]);
+  for (const [, send] of sends) await Promise.all([as('a', send), as(null, send)]);
+});
+
+test('a call needs no withScope if it shares nothing, or gets its scope in another way', async () => {
+  const { app, step, ask } = await shop();
+  const unique = app.task('unique', { unique: {} }, () => null);
+  await step.delay('x');
+  await unique.applyAsync({ headers: { Tenant: 'a' } });
+  await chain(step.si('x'), unique.si().set({ headers: { Tenant: 'a' } })).applyAsync();
+  await publishEntry(app, { name: 'hourly', task: 'unique', args: [], kwargs: {}, options: {}, schedule: crontab() });
+  await ask('/jobs', { task_name: 'unique' });
+  await ask('/cluster/send-task', { name: 'unique' });
+  onCleanup(signals.beforeTaskPublish.connect(({ headers }) => void (headers['Tenant'] = 'a')));
+  await unique.delay();
+  expect(await app.broker.command('LLEN', 'celery')).toBe(7);
+});
+
+test('a message without the header runs uncached, and its task may send a unique call', async () => {
+  const { url, app, runs, note, start } = await shop();
+  const unique = app.task('unique', { unique: {} }, () => note('unique'));
+  app.task('cached', { cache: { key: '{id}' } }, async (id: number) => (await unique.delay(), note(`cached${id}`)));
+  const other = autoClose(new Celeriac('other', { brokerUrl: url, resultBackend: url }));
+  await Promise.all([7, 7].map((id) => other.sendTask('cached', { args: [id] })));
+  await (await start(1)).idle(WAIT);
+  expect(runs).toEqual(['cached7 none', 'cached7 none', 'unique none']);
+});
+
+test("behind a shared queue, a middleware's next() and a class's request keep their tenant", async () => {
+  const { app, step, as, start } = await shop();
+  const tenants = ['a', 'b', 'c'];
+  /** Waits for a function of each tenant, and starts them all in the async context of the last. */
+  const sharedQueue = () => {
+    const waiting: (() => void)[] = [];
+    return <T>(work: () => T): Promise<T> =>
+      new Promise((resolve) => {
+        if (waiting.push(() => resolve(work())) === tenants.length) for (const begin of waiting) begin();
+      });
+  };
+  const [around, inside] = [sharedQueue(), sharedQueue()];
+  const sends = async (): Promise<string[]> => [tenant(), (await step.delay('x')).id];
+  const queued = app.task('queued', { middleware: (_task, next) => around(next) }, sends);
+  class Own extends TaskHandler {
+    run(): Promise<unknown> {
+      return inside(() => this.request.headers['Tenant']);
+    }
+  }
+  const own = app.task('own', Own);
+  await start();
+  await Promise.all(
+    tenants.map(async (name) => {
+      const [current, sent] = await (await as(name, () => queued.delay())).get(WAIT);
+      expect([current, await app.asyncResult(String(sent)).get(WAIT)]).toEqual([name, name]);
+      expect(await (await as(name, () => own.delay())).get(WAIT)).toBe(name);
+    }),
+  );
 });
 
 test('a worker reads the scope of a unique call whose sender has acquired no key', async () => {

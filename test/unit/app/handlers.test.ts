@@ -87,3 +87,34 @@ test('a ResumableTask cannot save its progress beside a list, unless that is in 
   expect((await runTask(task, { args: [true] })).checkpoint).toMatchObject({ current: 2 });
   expect(done).toEqual(['a', 'b', 'c']);
 });
+
+test('all runs of a class share its fields, also private ones', async () => {
+  class Plain extends TaskHandler {
+    runs = 0;
+    run() {
+      return [(this.runs += 1), this.request.task];
+    }
+  }
+  class Private extends TaskHandler {
+    #runs = 0;
+    run() {
+      return [(this.#runs += 1), this.request.task];
+    }
+  }
+  for (const type of [Plain, Private, class extends Private {}]) {
+    const task = app().task('count', new type());
+    expect([await task.run(), await task.run()].flat()).toEqual([1, 'count', 2, 'count']);
+  }
+});
+
+test('a callback that an ended run has created sees the run that calls it', async () => {
+  class Lazy extends TaskHandler {
+    readId: (() => string) | undefined;
+    run() {
+      this.readId ??= () => this.request.id;
+      return this.readId() === this.request.id;
+    }
+  }
+  const task = app().task('lazy', new Lazy());
+  expect([await task.run(), await task.run()]).toEqual([true, true]);
+});

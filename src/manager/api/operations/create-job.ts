@@ -20,7 +20,7 @@ import type { CreateJob } from '../schemas.ts';
 import type { Call } from './operation.ts';
 import { Reply } from './reply.ts';
 import { scopedKey } from '../../../protocol/scope.ts';
-import { currentHeaders } from '../../../tasks/context/passed-headers.ts';
+import { currentHeaders, sendingForOperator } from '../../../tasks/context/passed-headers.ts';
 import { isBuiltinTask, SEND_TO_JOB } from '../../../protocol/builtin-tasks.ts';
 
 type RawBody = z.output<typeof CreateJob>;
@@ -63,10 +63,12 @@ export async function create(context: Call<RawBody>): Promise<JobReply> {
   const [warning] = warnings;
   if (body.strict === true && warning !== undefined)
     throw new InputError(warning, [{ path: 'task_name', message: warning }]);
-  if (key === undefined) return created(context, await manager.createJob(body.task_name, options), warnings);
+  const createJob = (given: typeof options): Promise<string> =>
+    sendingForOperator(context.app.config, () => manager.createJob(body.task_name, given));
+  if (key === undefined) return created(context, await createJob(options), warnings);
   const claim = await claimKey(store, { principal, key, scope, body: rawBody });
   try {
-    await manager.createJob(body.task_name, { ...options, jobId: claim.jobId });
+    await createJob({ ...options, jobId: claim.jobId });
   } catch (error) {
     // A concurrent request with the same idempotency key created the job first.
     if (error instanceof JobConflictError) return replayCreation(context, claim.jobId, body);

@@ -8,6 +8,7 @@ import { rejectReservedFields } from '../reserved.ts';
 import { NoInput, operation } from './operation.ts';
 import { GivenScope, time } from '../schemas.ts';
 import { describeReschedule } from '../../../operations/waiting/reschedule.ts';
+import { sendingForOperator } from '../../../tasks/context/passed-headers.ts';
 
 const text = z.string().min(1).max(1000);
 const queueHint = text.optional().describe('The queue, if it is known. It shortens the search');
@@ -141,7 +142,7 @@ export const WAITING_OPERATIONS = [
       const taskId = options.debounce === undefined ? randomUUID() : undefined;
       if (taskId !== undefined) await app.history.announceSend(taskId, app.sender.queueOf(name, options));
       const send = () => app.sendTask(name, { ...options, ...(taskId !== undefined && { taskId }) });
-      const result = await (scope === undefined ? send() : app.withScope(scope, send));
+      const result = await (scope === undefined ? sendingForOperator(app.config, send) : app.withScope(scope, send));
       // The task has been sent, so a failure of these checks must not fail the request.
       const checks = await Promise.allSettled([
         system.workers.warningFor(name),

@@ -1,5 +1,5 @@
 /** Batches with the other features, on one worker. test/interop/features has the other pools. */
-import { beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test as unscopedTest } from '@jest/globals';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { z } from 'zod';
 import { Celeriac, chord, findCurrentTask, xmap, type AsyncResult } from '../../../../src/index.ts';
@@ -18,6 +18,10 @@ app.use(({ request: { id } }, next) => {
   started.add(id);
   return ofMiddleware.run(id, next);
 });
+
+/** A batched call needs a scope. */
+const test = (name: string, body: () => Promise<void> | void): void =>
+  unscopedTest(name, () => app.withScope({ tenant: null }, body));
 
 const PAIRS = { size: 2, wait: 3600 };
 const args = z.object({ text: z.string(), shopId: z.number().nullable().default(1) });
