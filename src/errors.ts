@@ -256,8 +256,14 @@ export class WorkerShutdownError extends CeleriacError {
 
 /** No job with this id is stored. It never existed, or it has expired or been deleted. */
 export class JobNotFoundError extends CeleriacError {
-  constructor(id: string) {
-    super('CELERIAC_JOB_NOT_FOUND', `there is no job ${JSON.stringify(id)}`);
+  /** After an action on a task of a chain or chord that has not been sent, the id of the earlier task that holds it up. */
+  readonly blockedBy: string | null;
+  constructor(id: string, blocker?: { readonly taskId: string; readonly explanation: string }) {
+    super(
+      'CELERIAC_JOB_NOT_FOUND',
+      `there is no job ${JSON.stringify(id)}${blocker ? `. ${blocker.explanation}` : ''}`,
+    );
+    this.blockedBy = blocker?.taskId ?? null;
   }
 }
 

@@ -45,7 +45,7 @@ export type { CommandHandler, CommandOptions, CommandWorker } from './client/con
 export { EagerResult } from './client/eager-result.ts';
 export type { PauseOptions, PauseReport } from './operations/queues/pausing.ts';
 export type { QueueStatus } from './operations/queues/queue-list.ts';
-export type { TaskPlace, WaitsFor, Whereabouts, WhyOptions } from './operations/state/task-location.ts';
+export type { Blocker, TaskPlace, WaitsFor, Whereabouts, WhyOptions } from './operations/state/task-location.ts';
 export type { RemoteKeywordTask, RemoteTask } from './client/remote-task.ts';
 export type { SecurityOptions } from './client/security.ts';
 export type { SendOptions } from './client/send.ts';

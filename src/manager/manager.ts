@@ -42,6 +42,7 @@ import { JobReader, type FollowedJob } from './reader.ts';
 import { Repair } from './repair.ts';
 import { conflict, Resumption } from './resumption.ts';
 import { checkFilter } from '../util/values/filter.ts';
+import { refuseUnsent } from './unsent.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
@@ -184,7 +185,7 @@ export class JobManager {
    * @throws JobConflictError if the job has finished.
    */
   async pauseJob(id: string): Promise<Job> {
-    return this.#change(`pause job ${id}`, () => this.#pause(id));
+    return this.#act('pause', id, () => this.#pause(id));
   }
 
   async #pause(id: string): Promise<Job> {
@@ -224,7 +225,7 @@ export class JobManager {
     const repeat: unknown = options?.repeat ?? [];
     if (!Array.isArray(repeat) || !repeat.every((name) => typeof name === 'string'))
       throw new InputError('repeat must be a list of the names of steps');
-    return this.#change(`resume job ${id}`, () => this.#runAgain('resume', id, repeat));
+    return this.#act('resume', id, () => this.#runAgain('resume', id, repeat));
   }
 
   /**
@@ -238,7 +239,7 @@ export class JobManager {
    * longer known.
    */
   async restartJob(id: string): Promise<string> {
-    return this.#change(`restart job ${id}`, () => this.#runAgain('restart', id));
+    return this.#act('restart', id, () => this.#runAgain('restart', id));
   }
 
   async #runAgain(verb: 'resume' | 'restart', id: string, repeat?: readonly string[]): Promise<string> {
@@ -257,7 +258,7 @@ export class JobManager {
    * @throws JobNotFoundError if the job does not exist.
    */
   async cancelJob(id: string): Promise<Job> {
-    return this.#change(`cancel job ${id}`, () => this.#cancel(id));
+    return this.#act('cancel', id, () => this.#cancel(id));
   }
 
   async #cancel(id: string): Promise<Job> {
@@ -328,7 +329,7 @@ export class JobManager {
     return this.#change(`send a value to job ${id}`, async () => {
       const { store, backend } = await this.#open();
       return sendValue({ store, backend, messages: suspendedMessagesOf(this.app) }, id, name, value);
-    });
+    }).catch((error: unknown) => refuseUnsent(this, id, 'send', error));
   }
 
   /**
@@ -450,6 +451,10 @@ export class JobManager {
 
   #change<Result>(what: string, change: () => Promise<Result>): Promise<Result> {
     return unlessUnreachable(this, 'change', `cannot ${what}`, change);
+  }
+
+  #act<Result>(verb: string, id: string, change: () => Promise<Result>): Promise<Result> {
+    return this.#change(`${verb} job ${id}`, change).catch((error: unknown) => refuseUnsent(this, id, verb, error));
   }
 
   #getInChange(id: string): Promise<Job> {

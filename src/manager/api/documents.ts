@@ -182,6 +182,10 @@ export const ProblemDocument = z
     code: z.string().optional(),
     errors: z.array(z.object({ path: z.string(), message: z.string() })).optional(),
     job_status: z.string().optional(),
+    blocked_by: z
+      .string()
+      .optional()
+      .describe('After an action on a task that was not sent: the id of the earlier task that holds it up'),
     handled_steps: z
       .array(z.object({ step: z.string(), followed_by: z.string() }))
       .optional()
@@ -250,6 +254,16 @@ const counts = z
   )
   .describe('The numbers in the sentence: what each counts, its index, and its task ids, group id or queue');
 
+const Blocker = z
+  .object({
+    task_id: z.string(),
+    task_name: nullableString,
+    place: z.enum(TASK_PLACES),
+    state: state.nullable(),
+    is_job: z.boolean(),
+  })
+  .meta({ id: 'Blocker' });
+
 export const WhereaboutsDocument = z
   .object({
     task_id: z.string(),
@@ -269,6 +283,9 @@ export const WhereaboutsDocument = z
     consumers: z.array(z.string()).nullable().describe('The workers that consume its queue'),
     worker: z.object({ name: z.string(), is_alive: z.boolean().nullable() }).nullable(),
     waits_for: WaitsFor.nullable(),
+    blocked_by: Blocker.optional().describe(
+      'If the task was not sent: the earlier task of its workflow that is unfinished, or whose failure it has inherited',
+    ),
     waiting_steps: waitingSteps.optional().describe('If the task is suspended, the first 100 of its steps that wait'),
     will_be_discarded: z.enum(['revoked', 'expired']).nullable(),
     dead_letter: z.object({ id: z.string(), reason: z.string() }).nullable(),

@@ -31,6 +31,8 @@ export interface Problem {
   readonly errors?: readonly { readonly path: string; readonly message: string }[];
   /** The job's current status, if that status does not allow the requested action. */
   readonly job_status?: string;
+  /** The earlier task of a workflow that holds up the task with this id. */
+  readonly blocked_by?: string;
   /** The steps that a refused resume would repeat. */
   readonly handled_steps?: readonly { readonly step: string; readonly followed_by: string }[];
 }
@@ -88,6 +90,8 @@ export function problemOf(error: unknown, conflictsAs400 = false): Problem | nul
     const more = { code: error.code, job_status: error.status, ...(steps.length > 0 && { handled_steps: steps }) };
     return problem(conflictsAs400 ? 400 : 409, error.message, more);
   }
+  if (error instanceof JobNotFoundError && error.blockedBy !== null)
+    return problem(404, error.message, { code: error.code, blocked_by: error.blockedBy });
   if (error instanceof InputError) return problem(400, error.message, { code: error.code, errors: error.issues });
   if (!(error instanceof CeleriacError)) return fromHttpError(error);
   const failure = explainRedisFailure(error);

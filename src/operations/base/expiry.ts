@@ -3,10 +3,8 @@ import type { Found } from '../../broker/places/place.ts';
 import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
 import { continuedJobs, ownerOf } from '../../features/jobs/store/resumes/resume-links.ts';
 import { canExpire } from '../../features/jobs/store/lifecycle/expiry.ts';
-import { jobKeysAt } from '../../features/jobs/store/format/keys.ts';
-import { JobStore } from '../../features/jobs/store/access/store.ts';
 import { timeIn } from './message-times.ts';
-import type { OperationsPorts } from './ports.ts';
+import { jobStoreOf, type OperationsPorts } from './ports.ts';
 import { isLaterAttempt } from '../../protocol/origin.ts';
 
 /** Returns false for an expiry that stands for a revoke, and for a job that has started. */
@@ -14,9 +12,8 @@ export async function hasExpired(ports: Pick<OperationsPorts, 'backend' | 'confi
   const { headers } = message.envelope;
   const expiresAtMs = timeIn(message, 'expires')?.getTime() ?? Infinity;
   if (headers['expires'] === LONG_EXPIRED || expiresAtMs >= Date.now()) return false;
-  const backend = await ports.backend();
-  if (!backend.isEnabled || backend.redis === null || message.taskId === null) return true;
-  const store = new JobStore(backend.redis, await jobKeysAt(backend.redis, ports.config));
+  const store = await jobStoreOf(ports);
+  if (store === null || message.taskId === null) return true;
   const stored = await store.readOne(message.taskId);
   const continues = await continuedJobs(store, stored.id, headers, ownerOf(stored, headers));
   const isJob = stored.record !== null || stored.meta !== null || continues.length > 0;

@@ -3,6 +3,8 @@ import type { Backend } from '../../backend/backend.ts';
 import type { BrokerSettings } from '../../broker/base/settings.ts';
 import type { FollowUpPorts } from '../../canvas/follow-ups/ports.ts';
 import type { Config } from '../../config/config.ts';
+import { JobStore } from '../../features/jobs/store/access/store.ts';
+import { jobKeysAt } from '../../features/jobs/store/format/keys.ts';
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
@@ -28,4 +30,10 @@ export interface OperationsPorts {
     args: Readonly<Record<string, unknown>>,
     options: BroadcastOptions,
   ) => Promise<NodeReply[]>;
+}
+
+/** Returns null unless the result backend is Redis, which jobs need. */
+export async function jobStoreOf(ports: Pick<OperationsPorts, 'backend' | 'config'>): Promise<JobStore | null> {
+  const { redis } = await ports.backend();
+  return redis === null ? null : new JobStore(redis, await jobKeysAt(redis, ports.config));
 }

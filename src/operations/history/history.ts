@@ -89,8 +89,6 @@ interface Sources {
 }
 
 const MAX_RELATIVES = 500;
-/** Time within which a worker reports a failure and marks the rest of its chain as failed. */
-const SAME_FAILURE_MS = 5000;
 /** The check of a lost task waits for the workers' replies. A dry run sends nothing, so its checks need no order. */
 const DRY_RUNS_AT_ONCE = 10;
 /** An excerpt transfers all events again, so a process that needs more than this is better off with a whole copy. */
@@ -411,13 +409,8 @@ export class TaskHistory {
     const { keys, failures, recorded: known, states } = this.#sources();
     const recorded = async (id: string): Promise<TaskRecord | undefined> =>
       known.get(id) ?? (await this.#refresh()).recorded.get(id);
-    const failedAround = (atMs: number): string[] => {
-      const distance = (task: TaskRecord): number => Math.abs(task.atMs - atMs);
-      const near = [...states].filter((task) => task.state === 'FAILURE' && distance(task) <= SAME_FAILURE_MS);
-      return near.sort((a, b) => distance(a) - distance(b)).map(({ id }) => id);
-    };
     const send = (): Promise<Rerun> =>
-      rerun({ ...this.#ports(), historyKeys: keys, failures, recorded, failedAround, sourceQueues }, taskId, options);
+      rerun({ ...this.#ports(), historyKeys: keys, failures, recorded, sourceQueues }, taskId, options);
     return options.dryRun === true ? send() : states.noteAction(taskId, 'PENDING', 'resent', send);
   }
 

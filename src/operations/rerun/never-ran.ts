@@ -2,25 +2,21 @@
  * Recognizes a task that is marked as failed without a run, and cannot be rerun. Either its worker discarded it, or an
  * earlier task of its chain or chord failed, whose result its stored arguments lack.
  */
-import { isDeepStrictEqual } from 'node:util';
 import type { TaskRecord } from '../../features/history/record.ts';
 import { exceptionRepr, failedPartOf, storedException } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { FAILURE } from '../../protocol/states.ts';
-import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import { dropsIn } from '../health/reading/drops.ts';
+import { withSameFailure } from '../workflow/inherited-failure.ts';
 import type { HistoryPorts } from './ports.ts';
 
 export interface NeverRanPorts extends HistoryPorts {
   /** Returns the task's details from the recorded events. */
   readonly recorded: (taskId: string) => Promise<TaskRecord | undefined>;
-  /** Returns the ids of the tasks that failed at about this time, the nearest first. */
-  readonly failedAround: (atMs: number) => readonly string[];
 }
 
-const MAX_COMPARED = 20;
 const MAX_NAMED = 3;
 
 /** Explains a call that a worker without its task has taken, and of which no message is kept. Returns null for others. */
@@ -50,7 +46,7 @@ export async function whyNeverRan(ports: NeverRanPorts, stored: TaskMeta): Promi
   // Only an extended result names the worker.
   if (textOrNull(stored.extra['name']) === null) return null;
   const reason = "it never ran, because an earlier task of its workflow failed, and it needs that task's result";
-  const ids = await withSameFailure(ports, stored);
+  const ids = (await withSameFailure(ports, stored)).flatMap((meta) => (hasWorker(meta) && meta.taskId) || []);
   if (ids.length === 0)
     return withCommand(`${reason}. Look for that task among the failed ones`, 'celeriac tasks list --state failure');
   const named = `${ids.slice(0, MAX_NAMED).join(', ')}${ids.length > MAX_NAMED ? ' and others' : ''}`;
@@ -59,16 +55,4 @@ export async function whyNeverRan(ports: NeverRanPorts, stored: TaskMeta): Promi
 
 function hasWorker({ extra }: TaskMeta): boolean {
   return textOrNull(extra['worker']) !== null;
-}
-
-/** The result does not name the task that failed, but it has a copy of that task's error and traceback. */
-async function withSameFailure(ports: NeverRanPorts, { dateDone, result, traceback }: TaskMeta): Promise<string[]> {
-  const doneAtMs = parseIso8601(dateDone ?? '')?.epochMs;
-  const ids = doneAtMs === undefined ? [] : ports.failedAround(doneAtMs).slice(0, MAX_COMPARED);
-  const metas = await (await ports.backend()).fetchMany(ids);
-  return ids.filter((_, at) => {
-    const meta = metas[at];
-    if (meta === undefined || meta instanceof Error) return false;
-    return hasWorker(meta) && meta.traceback === traceback && isDeepStrictEqual(meta.result, result);
-  });
 }

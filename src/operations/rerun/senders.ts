@@ -6,9 +6,9 @@ import { Flags } from '../../features/history/flags.ts';
 import type { HistoryKeys } from '../../features/history/keys.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
 import { awaitedCalls } from '../../features/jobs/store/access/children.ts';
-import { jobKeys, jobKeysAt } from '../../features/jobs/store/format/keys.ts';
-import { JobStore } from '../../features/jobs/store/access/store.ts';
+import { jobKeys } from '../../features/jobs/store/format/keys.ts';
 import { isChildId } from '../../protocol/child-ids.ts';
+import { jobStoreOf } from '../base/ports.ts';
 import { storedStates } from '../state/stored-state.ts';
 import type { HistoryPorts } from './ports.ts';
 
@@ -79,10 +79,8 @@ async function callsAwaitedBy({ backend, config }: HistoryPorts, parents: readon
 }
 
 /** Returns the jobs that were restarted, or were resumed after a failure, which sends their failed calls anew. */
-async function jobsThatRanAgain({ backend, config }: HistoryPorts, ids: readonly string[]): Promise<Set<string>> {
-  const { redis } = await backend();
-  if (redis === null || ids.length === 0) return new Set();
-  const jobs = await new JobStore(redis, await jobKeysAt(redis, config)).read(ids);
+async function jobsThatRanAgain(ports: HistoryPorts, ids: readonly string[]): Promise<Set<string>> {
+  const jobs = (await (await jobStoreOf(ports))?.read(ids)) ?? [];
   const again = jobs.filter(
     ({ record }) =>
       record !== null &&

@@ -1,7 +1,8 @@
 /** Says what the user can do about the facts that `app.why()` collected. The console has buttons and links instead. */
+import { failedPartOf } from '../../protocol/exceptions.ts';
 import { FAILURE, PENDING } from '../../protocol/states.ts';
 import type { WaitingStep } from '../../protocol/waits.ts';
-import type { Facts, WaitsFor } from './task-location.ts';
+import type { Blocker, Facts, WaitsFor } from './task-location.ts';
 
 type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
 
@@ -28,6 +29,7 @@ export function waitAdvice(id: string, { kind, name, taskId = '' }: WaitingStep)
 
 export function advice(facts: Facts): string | null {
   const { taskId, place, queue, waitsFor, consumers, worker, deadLetter, resumedAs, state, taskState, gaveUp } = facts;
+  if (facts.blockedBy !== undefined) return blockerAdvice(facts.blockedBy, facts);
   if (consumers?.length === 0 && waitsFor?.kind !== 'queue-resume' && place !== 'paused')
     return `Start a worker with -Q ${queue ?? ''}`;
   switch (waitsFor?.kind) {
@@ -79,6 +81,16 @@ export function advice(facts: Facts): string | null {
   if (taskState !== null)
     return `How it ended is not known. If it replaced itself, it may now be ${UNSEEN_STEP}. Check whether it did its work before you send it again`;
   return `Check the id and the URL of Redis. The task may be ${UNSEEN_STEP}. It may also be purged or lost, or its result may be ignored or expired`;
+}
+
+function blockerAdvice({ taskId, place, state, isJob }: Blocker, { waitsFor, exception }: Facts): string {
+  if (place === 'paused') return `Resume that job: celeriac jobs resume ${taskId}`;
+  // A chord that has counted a failure stays failed, whatever becomes of the part.
+  if (state !== FAILURE || waitsFor?.kind === 'chord' || failedPartOf(exception ?? '') !== null)
+    return whyAdvice(taskId);
+  return isJob
+    ? `Resume that job, which continues its chain: celeriac jobs resume ${taskId}`
+    : `Run that task again: celeriac tasks rerun ${taskId}`;
 }
 
 function limitAdvice(

@@ -4,7 +4,7 @@ import { isRevokeReason } from '../../features/history/verdict.ts';
 import { cutText } from '../../util/values/cut-text.ts';
 import { chordProgress, counted, joined, say, type CountedText, type Text } from '../base/counted-text.ts';
 import { describeNeeded } from '../base/needed-worker.ts';
-import type { Facts, WaitsFor, Whereabouts } from './task-location.ts';
+import type { Blocker, Facts, WaitsFor, Whereabouts } from './task-location.ts';
 import { advice } from './advice.ts';
 
 type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
@@ -15,6 +15,18 @@ const MAX_LISTED_HOLDERS = 3;
 /** Maximum number of an error's characters in the summary. The field `exception` has more. */
 const MAX_EXCEPTION_LENGTH = 200;
 
+const BLOCKER_STATUS: Readonly<Record<Blocker['place'], string>> = {
+  queued: 'is queued',
+  limited: 'is held back',
+  scheduled: 'is waiting',
+  reserved: 'was taken by a worker',
+  running: 'is running',
+  paused: 'is paused',
+  'dead-letter': 'is a dead letter',
+  ended: 'has ended without an outcome',
+  unknown: 'cannot be found',
+};
+
 export function explain(facts: Facts, hasUnsentRerun: boolean): Whereabouts {
   const { summary, advice } = sentences(facts, hasUnsentRerun);
   const { text, counts } = joined([summary]);
@@ -22,8 +34,16 @@ export function explain(facts: Facts, hasUnsentRerun: boolean): Whereabouts {
 }
 
 function sentences(facts: Facts, hasUnsentRerun: boolean): { summary: Text; advice: string | null } {
-  const { taskId, taskName, willBeDiscarded } = facts;
-  const subject = `Task ${taskName === null ? taskId : `${taskName}[${taskId}]`}`;
+  const { taskId, willBeDiscarded, blockedBy } = facts;
+  const subject = `Task ${nameOf(facts)}`;
+  if (blockedBy !== undefined && facts.place === 'ended') {
+    const error = facts.exception === null ? '' : `: ${shorten(facts.exception)}`;
+    const cause = blockedBy.state === 'FAILURE' ? `${describeBlocker(blockedBy)}${error}` : describeBlocker(blockedBy);
+    return {
+      summary: `${subject} has not run, and has the state FAILURE only because of ${cause}.`,
+      advice: advice(facts),
+    };
+  }
   if (hasUnsentRerun)
     return {
       summary: `${subject} has failed, and a client has begun a rerun but has not sent it.`,
@@ -42,6 +62,18 @@ function sentences(facts: Facts, hasUnsentRerun: boolean): { summary: Text; advi
         ? 'Start the Python worker without --without-mingle, or it does not learn of the revoke and runs the task'
         : null,
   };
+}
+
+function nameOf({ taskId, taskName }: Pick<Facts, 'taskId' | 'taskName'>): string {
+  return taskName === null ? taskId : `${taskName}[${taskId}]`;
+}
+
+/** Returns a phrase such as `job shop.import[1], which is paused`. */
+export function describeBlocker(blocker: Blocker): string {
+  const { place, state, isJob } = blocker;
+  const status =
+    place === 'ended' && state === 'REVOKED' ? `was ${isJob ? 'cancelled' : 'revoked'}` : BLOCKER_STATUS[place];
+  return `${isJob ? 'job' : 'task'} ${nameOf(blocker)}, which ${state === 'FAILURE' ? 'has failed' : status}`;
 }
 
 function where(facts: Facts): Text {
@@ -111,7 +143,7 @@ export function describeProgress({ place, queue, looked }: SearchProgress): Coun
   return say`after ${messages} of ${queue === null ? among : `queue "${queue}"`}`;
 }
 
-function obstacle({ waitsFor, consumers, taskName }: Facts): Text {
+function obstacle({ waitsFor, consumers, taskName, blockedBy }: Facts): Text {
   switch (waitsFor?.kind) {
     case 'consumer': {
       if (waitsFor.needs === undefined)
@@ -140,9 +172,13 @@ function obstacle({ waitsFor, consumers, taskName }: Facts): Text {
         return `, and waits for the outcome of task ${waitsFor.holder}, which it has joined under the unique key "${waitsFor.key}"`;
       return `, and waits for the unique key "${waitsFor.key}"${waitsFor.holder === null ? '' : `, which task ${waitsFor.holder} has`}`;
     case 'task':
-      return `: it follows task ${waitsFor.taskId}`;
-    case 'chord':
-      return say`: ${chord(waitsFor)}`;
+      return blockedBy === undefined
+        ? `: it follows task ${waitsFor.taskId}`
+        : `: it is held up by ${describeBlocker(blockedBy)}`;
+    case 'chord': {
+      const isListed = blockedBy === undefined || waitsFor.missing.some(({ taskId }) => taskId === blockedBy.taskId);
+      return say`: ${chord(waitsFor)}${isListed ? '' : `. It is held up by ${describeBlocker(blockedBy)}`}`;
+    }
     case 'job-resume':
     case 'recovery':
     case undefined:

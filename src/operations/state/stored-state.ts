@@ -9,16 +9,15 @@ import { maskedText } from '../../util/values/masked-text.ts';
 import type { HistoryState } from '../../features/history/record.ts';
 import { isRevokeReason, type StateReason } from '../../features/history/verdict.ts';
 import { factsOf } from '../../features/jobs/store/lifecycle/facts.ts';
-import { jobKeysAt } from '../../features/jobs/store/format/keys.ts';
 import { statusOf, type JobStatus } from '../../features/jobs/store/format/status.ts';
-import { JobStore, type StoredJob } from '../../features/jobs/store/access/store.ts';
+import type { StoredJob } from '../../features/jobs/store/access/store.ts';
 import { exceptionRepr, storedException } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { FAILURE, IGNORED, READY_STATES, REVOKED, STARTED } from '../../protocol/states.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
-import type { OperationsPorts } from '../base/ports.ts';
+import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
 
 export interface StoredState {
   /** The task's Celery state, or null if there is no result backend or the stored value cannot be decoded. */
@@ -80,8 +79,7 @@ export async function storedStates(ports: Ports, ids: readonly string[]): Promis
   const states = new Map(ids.map((id) => [id, NO_STATE]));
   const backend = await ports.backend();
   if (!backend.isEnabled || ids.length === 0) return states;
-  const { redis } = backend;
-  const store = redis === null ? null : new JobStore(redis, await jobKeysAt(redis, ports.config));
+  const store = await jobStoreOf(ports);
   for (let from = 0; from < ids.length; from += CHUNK) {
     const chunk = ids.slice(from, from + CHUNK);
     const [metas, jobs] = await Promise.all([backend.fetchMany(chunk), store?.read(chunk)]);

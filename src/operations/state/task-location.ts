@@ -120,6 +120,20 @@ export type WaitsFor =
       }[];
     };
 
+/** An earlier task of a chain or chord, which holds up one that has not been sent. */
+export interface Blocker {
+  /** The id on which to act. For a resumed job, it is that of the job that continues it. */
+  readonly taskId: string;
+  /** The task's registered name, if it is known. */
+  readonly taskName: string | null;
+  /** Where that task is, such as `running` or `paused`. It is `ended` after a failure or revoke. */
+  readonly place: TaskPlace;
+  /** Its state according to all sources, or null if none has one. */
+  readonly state: HistoryState | null;
+  /** True if it is a job, which is resumed instead of rerun, and can be paused. */
+  readonly isJob: boolean;
+}
+
 /** The answer of `app.why()`: where a task is, what it waits for, and what you can do about it. */
 export interface Whereabouts {
   /** The task's id, as in `AsyncResult.id`. */
@@ -165,6 +179,11 @@ export interface Whereabouts {
   readonly worker: { readonly name: string; readonly isAlive: boolean | null } | null;
   /** The reason why the task has not started, or null if it is not waiting or the reason is not known. */
   readonly waitsFor: WaitsFor | null;
+  /**
+   * Set if the task has not been sent, because an earlier task of its workflow is unfinished or has failed. A `FAILURE` and
+   * its `exception` then come from that task.
+   */
+  readonly blockedBy?: Blocker;
   /** Set if the task is suspended: the first 100 of its steps that wait. `waitsFor` then has their earliest end, if any. */
   readonly waitingSteps?: readonly WaitingStep[];
   /** Set if the task's message still exists but will be discarded by the worker that receives it. */

@@ -8,7 +8,7 @@ import type { SearchOptions } from '../../broker/places/search.ts';
 import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { maskedText } from '../../util/values/masked-text.ts';
-import { PENDING, REVOKED, SUCCESS } from '../../protocol/states.ts';
+import { FAILURE, PENDING, REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { collectEvidence, isTaken, isWaiting, type Evidence } from '../state/evidence.ts';
 import { explain } from '../state/explain.ts';
@@ -21,6 +21,7 @@ import { CONFIRM_AFTER_MS, MAX_MESSAGES } from '../state/survey.ts';
 import { withAwaitedSteps } from './awaited-steps.ts';
 import { hasEndedWait, resumeHold, versionHold, type JobHold } from './held-job.ts';
 import { jobAdvice } from './job-advice.ts';
+import { failedBefore } from '../workflow/inherited-failure.ts';
 import { predecessorsOf } from '../workflow/predecessors.ts';
 import { QueueConsumers } from './queue-consumers.ts';
 import { stallAdvice } from './stall-advice.ts';
@@ -98,10 +99,17 @@ class TaskLocator {
       // queues, before reporting the task as ended.
       const hasEnded = located?.place === 'ended' || located?.place === 'unknown';
       const mayBeResent = attempt === 1 && hasEnded && located.taskState !== SUCCESS;
-      if (located !== null && !mayBeResent) return located;
+      if (located !== null && !mayBeResent) return { ...located, ...(await this.#causeOfFailure(located)) };
       if (attempt === 1 && this.#options.queues === undefined)
         this.#search = { ...this.#search, queues: await this.#fleet.allQueues() };
     }
+  }
+
+  /** A failure is also stored for the rest of its chain, although those tasks have not run. */
+  async #causeOfFailure({ place, state, reason }: Facts): Promise<Pick<Facts, 'blockedBy'>> {
+    if (place !== 'ended' || state !== FAILURE || reason !== 'stored') return {};
+    const blockedBy = await failedBefore(this.#ports, this.#fleet, this.#search, this.#id, await this.#past());
+    return blockedBy === undefined ? {} : { blockedBy };
   }
 
   /**
@@ -216,8 +224,8 @@ class TaskLocator {
     }
     // A task that replaced itself with a workflow runs again as the last task of that workflow.
     const mayFollow = verdict === null || verdict.state === 'IGNORED' || verdict.state === 'UNKNOWN';
-    const waitsFor = mayFollow ? await predecessorsOf(this.#ports, this.#fleet, this.#search, this.#id, past) : null;
-    if (waitsFor !== null) return { place: 'scheduled', waitsFor };
+    const before = mayFollow ? await predecessorsOf(this.#ports, this.#fleet, this.#search, this.#id, past) : null;
+    if (before !== null) return { place: 'scheduled', ...before };
     if (verdict?.state === 'IGNORED' || verdict?.state === 'REJECTED') return { place: 'ended' };
     return { place: 'unknown', worker: run?.hasStarted === true ? workerOf(run) : null };
   }

@@ -1,4 +1,4 @@
-/** Finds what an unsent task of a workflow is waiting for: the preceding task, or the header tasks of its chord. */
+/** Finds what an unsent task of a workflow is waiting for: the preceding task or chord, and the task that holds that up. */
 import type { Found } from '../../broker/places/place.ts';
 import type { SearchOptions } from '../../broker/places/search.ts';
 import { blockerOf } from '../../features/admission/unique/uniques.ts';
@@ -6,7 +6,7 @@ import type { Fleet } from '../base/fleet.ts';
 import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { survey, type Surveyed } from '../state/survey.ts';
-import type { TaskPlace, WaitsFor } from '../state/task-location.ts';
+import type { Blocker, TaskPlace, WaitsFor } from '../state/task-location.ts';
 import { WorkflowSearch } from './workflow-search.ts';
 
 const PLACE_OF_MESSAGE: Readonly<Record<Found['place'], TaskPlace>> = {
@@ -17,6 +17,14 @@ const PLACE_OF_MESSAGE: Readonly<Record<Found['place'], TaskPlace>> = {
   limited: 'limited',
   'dead-letter': 'dead-letter',
 };
+
+/** Of several tasks that hold a workflow up, one that needs an operator comes first. */
+const URGENCY: Readonly<Partial<Record<TaskPlace, number>>> = { 'dead-letter': 3, ended: 3, paused: 2, running: -1 };
+
+export interface Predecessors {
+  readonly waitsFor: WaitsFor;
+  readonly blockedBy?: Blocker;
+}
 
 /**
  * Returns what an unsent task is waiting for, or null if nothing is found.
@@ -29,7 +37,7 @@ export async function predecessorsOf(
   options: SearchOptions,
   id: string,
   excerpt: Past,
-): Promise<WaitsFor | null> {
+): Promise<Predecessors | null> {
   const search = new WorkflowSearch(ports, fleet, options);
   await search.run(id, excerpt);
   const { graph } = search;
@@ -38,21 +46,34 @@ export async function predecessorsOf(
   const before = [...(graph.nodes.get(id)?.after ?? [])].filter((each) => each !== excerpt.task(id)?.parentId);
   const ids = chord === undefined ? before : graph.partsOf(chord[0]).map((part) => part.id);
   const open = ids.filter((each) => chord?.[1].counted.has(each) !== true);
-  const { surveyed } = await survey(ports, fleet, open, options);
-  const missing = await Promise.all(
-    [...surveyed]
-      .filter(([, { verdict }]) => verdict?.state !== 'SUCCESS')
-      .map(async ([taskId, each]) => ({
-        taskId,
-        place: await placeOf(ports, each),
-        state: each.verdict?.state ?? null,
-      })),
-  );
+  const sent = search.awaitedBy(id);
+  const { surveyed } = await survey(ports, fleet, [...new Set([...open, ...sent])], options);
+  const unfinished = (among: readonly string[]): Promise<Blocker[]> =>
+    Promise.all(
+      among
+        .map((each) => surveyed.get(each) as Surveyed)
+        .filter(({ verdict }) => verdict?.state !== 'SUCCESS' && verdict?.state !== 'RESUMED')
+        .map((each) => asBlocker(ports, each, graph.nodes.get(each.evidence.id)?.name)),
+    );
+  const missing = (await unfinished(open)).map(({ taskId, place, state }) => ({ taskId, place, state }));
   missing.sort((a, b) => Number(a.place === 'running') - Number(b.place === 'running'));
-  if (chord === undefined) return missing[0] === undefined ? null : { kind: 'task', taskId: missing[0].taskId };
+  const urgency = ({ place }: Blocker): number => URGENCY[place] ?? 0;
+  const [blockedBy] = (await unfinished(sent)).sort((a, b) => urgency(b) - urgency(a));
+  const blocked = blockedBy && { blockedBy };
+  if (chord === undefined)
+    return missing[0] === undefined ? null : { waitsFor: { kind: 'task', taskId: missing[0].taskId }, ...blocked };
   const [groupId, { size, counted }] = chord;
   if (size === null && missing.length === 0) return null;
-  return { kind: 'chord', groupId, size, ended: size === null ? ids.length - missing.length : counted.size, missing };
+  const ended = size === null ? ids.length - missing.length : counted.size;
+  return { waitsFor: { kind: 'chord', groupId, size, ended, missing }, ...blocked };
+}
+
+/** @param name - the task's name according to the workflow */
+export async function asBlocker(ports: OperationsPorts, surveyed: Surveyed, name?: string | null): Promise<Blocker> {
+  const { id: taskId, stored, task } = surveyed.evidence;
+  const taskName = name ?? stored.taskName ?? task?.name ?? null;
+  const state = surveyed.verdict?.state ?? null;
+  return { taskId, taskName, place: await placeOf(ports, surveyed), state, isJob: stored.isJob };
 }
 
 async function placeOf(

@@ -6,8 +6,9 @@
  *   chord counters   the number of parts, and those that have finished
  *   messages         the group of a task that waits or acknowledges late, and all tasks that follow it
  *   workers          the same for a task that a celeriac worker runs. A Python worker names only the task
+ *   stored messages  the same for a task that is paused or has failed
  */
-import type { Found } from '../../broker/places/place.ts';
+import type { Message } from '../../broker/places/place.ts';
 import { literalPartOf, Places } from '../../broker/places/places.ts';
 import type { SearchOptions } from '../../broker/places/search.ts';
 import { ContentDisallowedError, DecodeError } from '../../errors.ts';
@@ -21,6 +22,7 @@ import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { storedStates, type StoredState } from '../state/stored-state.ts';
 import { activeTasks, queryTasks } from '../base/worker-reports.ts';
+import { failedMessages, stoppedJobs } from './stopped-tasks.ts';
 import { MAX_NODES, WorkflowGraph } from './workflow-graph.ts';
 
 const MAX_ROUNDS = 5;
@@ -31,6 +33,11 @@ const MAX_GROUPS = 50;
 /** Maximum number of other tasks whose results are read to see whether they belong to a group. */
 const MAX_CANDIDATES = 1000;
 
+interface SentTask extends Pick<Follower, 'id' | 'name' | 'groupId'> {
+  readonly rootId: string | null;
+  readonly parentId: string | null;
+}
+
 export class WorkflowSearch {
   readonly graph = new WorkflowGraph();
   /** False if a search stopped before the end of a list. */
@@ -39,6 +46,8 @@ export class WorkflowSearch {
   readonly #fleet: Fleet;
   readonly #search: SearchOptions;
   readonly #stored = new Map<string, StoredState>();
+  /** For each task that is known to have been sent, the ids of the tasks and groups that wait for it. */
+  readonly #sent = new Map<string, ReadonlySet<string | null>>();
   readonly #searched = new Set<string>();
   readonly #counted = new Set<string>();
   readonly #completed = new Set<string>();
@@ -73,12 +82,18 @@ export class WorkflowSearch {
       if (ids.length === 0 && before === graph.size) break;
       before = graph.size;
       await Promise.all([this.#searchMessages(ids), ...ids.map((each) => this.#askWorkers(each))]);
+      await this.#searchStopped(ids.filter((each) => this.#mayBeHeldUp(each, past)));
       for (const each of ids) this.#searched.add(each);
       for (const groupId of groupIds) if (this.#searched.has(groupId)) await this.#findOtherParts(groupId, past);
     }
     if (graph.groups.has(id)) graph.nodes.delete(id);
     if ([...graph.groups.keys()].some((groupId) => !this.#searched.has(groupId))) graph.isTruncated = true;
     graph.joinChords();
+  }
+
+  /** Returns the sent tasks for which this task or group waits, directly or through others, the last found first. */
+  awaitedBy(id: string): string[] {
+    return [...this.#sent].flatMap(([sent, waiting]) => (sent !== id && waiting.has(id) ? sent : [])).toReversed();
   }
 
   /** Reads the results of tasks, and adds those that belong to the workflow. */
@@ -94,6 +109,7 @@ export class WorkflowSearch {
       const partId = failedPartOf(exception ?? '');
       if (partId === null || partId === id) continue;
       const part = this.#stored.get(partId) ?? (await storedStates(this.#ports, [partId])).get(partId);
+      this.#noteSent(partId, [], [id]);
       graph.add({ id: partId, groupId: part?.groupId ?? null });
       graph.add({ id, after: [partId], bodyOf: part?.groupId ?? null });
     }
@@ -118,8 +134,7 @@ export class WorkflowSearch {
   async #searchMessages(ids: readonly string[]): Promise<void> {
     if (ids.length === 0) return;
     const { redis, settings } = this.#ports;
-    const containing = ids.map(literalPartOf).flatMap((part) => [part, ...base64Forms(part)]);
-    const search = new Places(redis, settings).scan({ ...this.#search, containing });
+    const search = new Places(redis, settings).scan({ ...this.#search, containing: textsFor(ids) });
     for await (const message of search) {
       await this.#addMessage(message, ids);
       if (this.graph.nodes.size >= MAX_NODES) break;
@@ -127,7 +142,23 @@ export class WorkflowSearch {
     if (search.gaveUp.length > 0) this.isComplete = false;
   }
 
-  async #addMessage({ taskId: id, taskName: name, envelope }: Found, wanted: readonly string[]): Promise<void> {
+  /** True for a chord that is still counting, and for a task that is not known to have been sent. */
+  #mayBeHeldUp(id: string, past: Past): boolean {
+    const group = this.graph.groups.get(id);
+    if (group !== undefined) return group.size !== null;
+    const isRecorded = (past.task(id)?.state ?? 'IGNORED') !== 'IGNORED';
+    return !this.#sent.has(id) && !isRecorded && this.#stored.get(id)?.outcome !== 'SUCCESS';
+  }
+
+  async #searchStopped(ids: readonly string[]): Promise<void> {
+    if (ids.length === 0) return;
+    // The error callbacks of a failed task have been sent, so they do not wait for it.
+    for await (const message of failedMessages(this.#ports, textsFor(ids))) await this.#addMessage(message, []);
+    for await (const job of stoppedJobs(this.#ports, ids.map(literalPartOf)))
+      this.#addSent({ ...job, name: job.task }, followersOf(job.id, job.groupId, job, MAX_NODES));
+  }
+
+  async #addMessage({ taskId: id, taskName: name, envelope }: Message, wanted: readonly string[]): Promise<void> {
     if (id === null) return;
     const { graph } = this;
     const header = (key: string): string | null => textOrNull(idString(envelope.headers[key]));
@@ -141,11 +172,24 @@ export class WorkflowSearch {
     // An error callback is no follower, but it waits for this task too.
     const awaiting =
       body === null ? [] : wanted.filter((each) => graph.nodes.has(each) && relationTo(each, body.embed) === 'task');
-    if (!graph.includes(id, rootId, groupId) && awaiting.length === 0 && !this.#includesAny(followers)) return;
-    graph.add({ id, name, groupId, after: parentId === null ? [] : [parentId] });
-    for (const follower of followers) graph.add(follower);
     for (const each of awaiting)
       if (!followers.some((other) => other.id === each)) graph.add({ id: each, after: [id] });
+    this.#addSent({ id, name, rootId, groupId, parentId }, followers);
+    if (awaiting.length > 0) this.#noteSent(id, [], awaiting);
+  }
+
+  /** Adds a task that has a message, and its followers, if they belong to the workflow. */
+  #addSent({ id, name, rootId, groupId, parentId }: SentTask, followers: readonly Follower[]): void {
+    const { graph } = this;
+    if (!graph.includes(id, rootId, groupId) && !this.#includesAny(followers)) return;
+    this.#noteSent(id, followers, [groupId]);
+    graph.add({ id, name, groupId, after: parentId === null ? [] : [parentId] });
+    for (const follower of followers) graph.add(follower);
+  }
+
+  #noteSent(id: string, followers: readonly Follower[], others: readonly (string | null)[]): void {
+    const waiting = followers.flatMap((follower) => [follower.id, follower.groupId]);
+    this.#sent.set(id, new Set([...(this.#sent.get(id) ?? []), ...waiting, ...others]));
   }
 
   /** Reads the task that polls a chord's parts if the result backend cannot count them. */
@@ -167,6 +211,7 @@ export class WorkflowSearch {
     const { graph } = this;
     const { all } = await queryTasks(this.#fleet, [id], true);
     for (const { taskId, taskName: name, groupId, relation, followers } of all) {
+      this.#noteSent(taskId, followers, [groupId, relation === null ? null : id]);
       graph.add({ id: taskId, name, groupId });
       for (const follower of followers) graph.add(follower);
       // A worker lists only the first followers.
@@ -201,6 +246,11 @@ export class WorkflowSearch {
     const running = await activeTasks(this.#fleet);
     await this.#readResults([...new Set([...running, ...nearest])].slice(0, MAX_CANDIDATES));
   }
+}
+
+/** Returns the texts of which a message that names one of the ids contains at least one. */
+function textsFor(ids: readonly string[]): string[] {
+  return ids.map(literalPartOf).flatMap((part) => [part, ...base64Forms(part)]);
 }
 
 /** One stored value that cannot be read must not hide the rest of the workflow. */

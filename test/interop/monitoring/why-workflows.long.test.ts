@@ -135,6 +135,18 @@ const NAMES_PYTHON = /a later step of a chain or chord.* a Python worker/u;
       120_000,
     );
 
+    test('app.why names the Python task whose failure the rest of its chain has inherited', async () => {
+      const first = app.signature('tasks.fail', { args: ['once'], taskId: 'fails-first', ...ON_PYTHON });
+      const { id } = await chain(first, app.signature('tasks.echo')).applyAsync();
+      await until('the failure to be found', async () => (await why(id)).blockedBy !== undefined, 60_000);
+      expect((await why(id)).blockedBy).toMatchObject({
+        taskId: 'fails-first',
+        taskName: 'tasks.fail',
+        state: 'FAILURE',
+      });
+      expect(await why('fails-first')).not.toHaveProperty('blockedBy');
+    }, 120_000);
+
     test('app.why suggests that a replaced task may be waiting for a Python step', async () => {
       const gate = closedGate();
       const { id } = await replaced('chain', gate.path, [['tasks.gated', 'running', ON_PYTHON]]);

@@ -3,11 +3,13 @@
  * caller's role, the input, and the owner of the job. The body is read only after the role, so a refusal costs little.
  */
 import { Router, type Request, type RequestHandler } from 'express';
+import type { Job } from '../../job.ts';
+import { refuseUnsent } from '../../unsent.ts';
 import { readJsonBody } from '../body.ts';
 import { pathId, principalOf, type ApiContext } from '../context.ts';
 import { describeAudience } from '../exit.ts';
 import { read } from '../input.ts';
-import { assertJobAccess, mustBeAdmin, mustSeeAll } from '../principal.ts';
+import { assertJobAccess, mustBeAdmin, mustSeeAll, seesAll } from '../principal.ts';
 import { httpError } from '../problem.ts';
 import { audited, type Handled } from './audited.ts';
 import { accessOf, NoInput, type Operation } from './operation.ts';
@@ -56,7 +58,7 @@ async function perform(context: ApiContext, operation: Operation, request: Reque
   if (method === 'post') await readJsonBody(request, manager.app.config.celeriacManagerMaxBodyBytes);
   const input = inputOf(operation, request);
   const id = pathId(request);
-  const job = access === 'owner' ? await manager.getJob(id) : undefined;
+  const job = access === 'owner' ? await jobOf(context, operation, request) : undefined;
   if (job !== undefined) {
     describeAudience(request, { owner: job.userId });
     assertJobAccess(principalOf(request), job);
@@ -74,6 +76,15 @@ async function perform(context: ApiContext, operation: Operation, request: Reque
   if (result === null) throw httpError(404, `${JSON.stringify(id)} was not found`);
   if (typeof result === 'function') return { input, reply: result as Stream };
   return { input, reply: result instanceof Reply ? result : new Reply(result) };
+}
+
+function jobOf({ manager }: ApiContext, { jobAction }: Operation, request: Request): Promise<Job> {
+  const id = pathId(request);
+  return manager.getJob(id).catch((error: unknown) => {
+    // The search reads all queues, and may find another user's job.
+    if (jobAction === undefined || !seesAll(principalOf(request))) throw error;
+    return refuseUnsent(manager, id, jobAction(request), error);
+  });
 }
 
 function inputOf({ method, input, parse, jobAction }: Operation, request: Request): Record<string, unknown> {
