@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from '@jest/globals';
-import { collectDefaultMetrics, Counter, Gauge, register } from 'prom-client';
+import { collectDefaultMetrics, Counter, Gauge, Histogram, register, Registry } from 'prom-client';
 import type { WorkerSnapshot } from '../../../../src/worker/metrics/snapshot.ts';
 import { WorkerMetrics } from '../../../../src/worker/metrics/metrics.ts';
 import { TaskCounters } from '../../../../src/worker/metrics/task-counters.ts';
@@ -48,6 +48,40 @@ test("the app's own metrics are exported too, even if some collide, throw or han
   expect(text).toContain('\norders 3\n');
   expect(text).not.toMatch(/ 77\n|broken|stuck/u);
   expect(repeated(text)).toEqual([]);
+});
+
+test("an OpenMetrics registry is exported without exemplars, under the names that the app's own scrape has", async () => {
+  register.setContentType(Registry.OPENMETRICS_CONTENT_TYPE as never);
+  register.setDefaultLabels({ shop: 'a # {b} c' });
+  const metrics = new WorkerMetrics({
+    tally: new TaskCounters(),
+    taskNames: () => [],
+    figures: () => figures,
+    queues: async () => new Map(),
+  });
+  const samples = async (): Promise<string[]> =>
+    (await metrics.text()).split('\n').filter((line) => line.startsWith('shop_'));
+  try {
+    const [config, exemplar] = [{ help: 'Of the app.', enableExemplars: true }, { exemplarLabels: { traceId: 'abc' } }];
+    new Counter({ ...config, name: 'shop_orders_total' }).inc({ ...exemplar, value: 1 });
+    new Counter({ ...config, name: 'shop_mails' }).inc({ ...exemplar, value: 2 });
+    new Histogram({ ...config, name: 'shop_seconds', buckets: [1] }).observe({ ...exemplar, value: 3 });
+    const expected = [
+      'shop_orders_total{shop="a # {b} c"} 1',
+      'shop_mails_total{shop="a # {b} c"} 2',
+      'shop_seconds_bucket{le="1",shop="a # {b} c"} 0',
+      'shop_seconds_bucket{le="+Inf",shop="a # {b} c"} 1',
+      'shop_seconds_sum{shop="a # {b} c"} 3',
+      'shop_seconds_count{shop="a # {b} c"} 1',
+    ];
+    expect(await samples()).toEqual(expected);
+    // The app's own scrape renames its counters in place.
+    expect(await register.metrics()).toContain('# {traceId="abc"}');
+    expect(await samples()).toEqual(expected);
+  } finally {
+    metrics.stop();
+    register.setContentType(Registry.PROMETHEUS_CONTENT_TYPE);
+  }
 });
 
 test('all queue metrics of one scrape come from the same snapshot', async () => {
