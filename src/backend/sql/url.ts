@@ -54,7 +54,8 @@ const MYSQL_MODES: ReadonlyMap<string, string> = new Map([
   ['verify_ca', 'verify-ca'],
   ['verify_identity', 'verify-full'],
 ]);
-const MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];
+/** libpq's modes, and node-postgres' `no-verify`, which is `require` without the default root certificate. */
+const MODES = ['disable', 'allow', 'prefer', 'no-verify', 'require', 'verify-ca', 'verify-full'];
 
 /** URL options that only configure Python's driver. They are ignored without a warning. */
 const IGNORED_OPTIONS = /^(?:charset|conn_\w+|atomic_requests|autocommit|timeout|connect_timeout|keepalives\w*)$/u;
@@ -203,7 +204,8 @@ function tlsOf(
   const hasCert = certFile !== undefined && (engine === 'mysql' || existsSync(certFile));
   const [cert, key] = hasCert ? [read(certFile), read(keyFile)] : [];
   const isTlsOptional = mode === 'allow' || mode === 'prefer';
-  const ca = isSystem ? undefined : read(authority ?? (isTlsOptional ? undefined : defaultFile('root.crt')));
+  const defaultAuthority = isTlsOptional || mode === 'no-verify' ? undefined : defaultFile('root.crt');
+  const ca = isSystem ? undefined : read(authority ?? defaultAuthority);
   const tls: ConnectionOptions = {
     ...(ca === undefined ? {} : { ca }),
     ...(cert === undefined ? {} : { cert }),

@@ -98,6 +98,9 @@ test('certificates and .pgpass are read from the home directory, as in libpq', (
     const { tls } = parse('postgres://db/app?sslmode=require') as ServerTarget;
     expect([tls?.ca, tls?.cert, tls?.key].map(String)).toEqual(['root.crt', 'postgresql.crt', 'postgresql.key']);
     expect(tls?.rejectUnauthorized).toBe(true);
+    process.env['PGSSLMODE'] = 'no-verify';
+    expect(parse('postgres://db/app')).toMatchObject({ isTlsOptional: false, tls: { rejectUnauthorized: false } });
+    expect(parse('postgres://db/app?sslmode=verify-full')).toMatchObject({ tls: { rejectUnauthorized: true } });
     expect(parse('postgres://ann@/app?host=/var/run/postgresql')).toMatchObject({ password: 'local' });
     expect(parse('mysql://db/app?ssl-mode=required')).toMatchObject({ tls: { rejectUnauthorized: false } });
   } finally {
