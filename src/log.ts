@@ -173,25 +173,26 @@ class CeleriacLogger implements Logger {
     this.#isTask = typeof fields.task_name === 'string' && typeof fields.task_id === 'string';
   }
 
-  debug(message: string, fields: LogFields = NONE): void {
+  // These are properties, so that they work unbound, as in `.catch(task.logger.error)`.
+  readonly debug = (message: string, fields: LogFields = NONE): void => {
     if (SEVERITY.debug >= this.#threshold) this.#write('debug', message, fields);
-  }
+  };
 
-  info(message: string, fields: LogFields = NONE): void {
+  readonly info = (message: string, fields: LogFields = NONE): void => {
     if (SEVERITY.info >= this.#threshold) this.#write('info', message, fields);
-  }
+  };
 
-  warn(message: string, fields: LogFields = NONE): void {
+  readonly warn = (message: string, fields: LogFields = NONE): void => {
     if (SEVERITY.warn >= this.#threshold) this.#write('warn', message, fields);
-  }
+  };
 
-  error(message: string, fields: LogFields = NONE): void {
+  readonly error = (message: string, fields: LogFields = NONE): void => {
     if (SEVERITY.error >= this.#threshold) this.#write('error', message, fields);
-  }
+  };
 
-  critical(message: string, fields: LogFields = NONE): void {
+  readonly critical = (message: string, fields: LogFields = NONE): void => {
     if (SEVERITY.critical >= this.#threshold) this.#write('critical', message, fields);
-  }
+  };
 
   child(fields: LogFields): Logger {
     return new CeleriacLogger(this.sink, { ...this.#fields, ...fields });

@@ -3,7 +3,7 @@ import type { LogFields, Logger } from '../log.ts';
 import { readFields, readMessage } from './normalize-args.ts';
 import type { LogMethod } from './levels.ts';
 
-type Write = (method: LogMethod, message: string, fields: object, error: unknown) => void;
+type Write = (method: LogMethod, message: string, fields: LogFields, error: unknown) => void;
 
 /**
  * Creates one log method per level. Each method normalizes its arguments and calls `write` with a string message, the

@@ -8,7 +8,7 @@
 import type { format as winstonFormat, Logform } from 'winston';
 import { ConfigError } from '../errors.ts';
 import { editDistance } from '../util/values/nearest.ts';
-import { errorText, fieldsToJson, fieldsToText } from './normalize-args.ts';
+import { errorText, fieldsToJson, fieldsToText, withoutClashes } from './normalize-args.ts';
 import { LEVEL_NAMES, SEVERITY, type LogMethod } from './levels.ts';
 import { printable, printableLines } from './celery-log-lines.ts';
 import { timeFormatter } from './strftime.ts';
@@ -165,9 +165,11 @@ function sanitizeMultiline(text: string): string {
   return printableLines(text).replace(/\n(?=[[\d])/g, '\n  ');
 }
 
+const JSON_NAMES = ['time', 'level', 'process', 'pid', 'message'];
+
 /** Renders one JSON object per line, for log collectors. */
 const jsonFormat: Render = ({ timeMs, level, message, fields, processName, pid }) => {
-  const { error, ...rest } = fields;
+  const { error, ...rest } = withoutClashes(fields, JSON_NAMES);
   const line = {
     time: new Date(timeMs).toISOString(),
     level: LEVEL_NAMES[level],

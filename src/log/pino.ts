@@ -1,7 +1,7 @@
 /** Adapts a pino logger to celeriac's Logger interface. winston.ts does the same for winston. */
 import type { Logger } from '../log.ts';
 import { createLogMethods } from './adapter.ts';
-import { DESCRIBED_ERROR } from './normalize-args.ts';
+import { DESCRIBED_ERROR, withoutClashes } from './normalize-args.ts';
 import type { LogMethod } from './levels.ts';
 
 type PinoMethod = (fields: object, message: string) => void;
@@ -28,6 +28,9 @@ export interface PinoLogger {
 
 const METHODS = ['debug', 'info', 'warn', 'error', 'fatal', 'child', 'isLevelEnabled'] as const;
 
+/** The names that pino writes itself. Its option `messageKey` is often set to `message`. */
+const OWN_NAMES = ['level', 'time', 'pid', 'hostname', 'msg', 'message'];
+
 export function isPino(value: unknown): value is PinoLogger {
   if (typeof value !== 'object' || value === null) return false;
   return METHODS.every((method) => typeof (value as Record<string, unknown>)[method] === 'function');
@@ -39,11 +42,13 @@ export function fromPino(pino: PinoLogger): Logger {
   return {
     // Pass the error under the name `err`, because that is the field for which pino logs an error's type and stack.
     ...createLogMethods((method, message, fields, error) => {
-      const { [DESCRIBED_ERROR]: described, ...others } = fields as { readonly [DESCRIBED_ERROR]?: Error };
+      const { [DESCRIBED_ERROR]: described, ...others } = withoutClashes(fields, OWN_NAMES) as {
+        readonly [DESCRIBED_ERROR]?: Error;
+      };
       const err = error ?? described;
       pino[levelOf(method)](err === undefined ? others : { ...others, err }, message);
     }),
-    child: (fields) => fromPino(pino.child(fields)),
+    child: (fields) => fromPino(pino.child(withoutClashes(fields, OWN_NAMES))),
     isEnabled: (method) => pino.isLevelEnabled(levelOf(method)),
   };
 }

@@ -6,6 +6,7 @@ import type { Logger } from '../log.ts';
 import { innerErrors } from '../util/values/inner-errors.ts';
 import { createLogMethods } from './adapter.ts';
 import type { LogMethod } from './levels.ts';
+import { withoutClashes } from './normalize-args.ts';
 
 /** The members of a winston logger that celeriac uses. Any winston logger has them. */
 export interface WinstonLogger {
@@ -31,6 +32,8 @@ const NAMES: Readonly<Record<LogMethod, readonly string[]>> = {
   critical: ['critical', 'crit', 'fatal', 'error'],
 };
 
+const OWN_NAMES = ['level', 'message', 'timestamp'];
+
 export function isWinston(value: unknown): value is WinstonLogger {
   if (typeof value !== 'object' || value === null) return false;
   const { levels, log, child, isLevelEnabled } = value as Record<string, unknown>;
@@ -50,11 +53,9 @@ export function fromWinston(winston: WinstonLogger): Logger {
           : error === undefined
             ? {}
             : { error };
-      // Pass everything in one object. With `log(level, message, fields)`, winston would append a field named `message`
-      // to the text of the log message.
-      winston.log({ ...fields, ...thrown, level: levelOf(method), message });
+      winston.log({ ...withoutClashes(fields, OWN_NAMES), ...thrown, level: levelOf(method), message });
     }),
-    child: (fields) => fromWinston(winston.child(fields)),
+    child: (fields) => fromWinston(winston.child(withoutClashes(fields, OWN_NAMES))),
     isEnabled: (method) => winston.isLevelEnabled(levelOf(method)),
   };
 }

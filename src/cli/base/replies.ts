@@ -62,7 +62,7 @@ function pretty(reply: unknown, style: (text: string, how: Style) => string): St
     const star = style('*', 'white');
     return [
       'OK',
-      reply.length === 0 ? '- empty -' : reply.map((item) => `${star} ${printableLines(pythonStr(item))}`).join('\n'),
+      reply.length === 0 ? '- empty -' : reply.map((item) => `${star} ${printable(pythonStr(item))}`).join('\n'),
     ];
   }
   if (isPlainObject(reply)) {

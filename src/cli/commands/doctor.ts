@@ -4,6 +4,7 @@
  */
 import { Command } from 'commander';
 import { oldZoneDataWarning } from '../../beat/schedules/zone-warnings.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { examine } from '../doctor/examine.ts';
 import { surprises, type Finding } from '../doctor/finding.ts';
@@ -50,6 +51,6 @@ function show(findings: readonly Finding[]): void {
   if (findings.length === 0) print('Nothing found that would lose work, delay it or surprise.');
   for (const [cost, heading] of Object.entries(HEADINGS)) {
     const texts = findings.filter((finding) => finding.cost === cost).map(({ text }) => text);
-    if (texts.length > 0) print(`${heading}:\n${texts.map((text) => `- ${text}`).join('\n')}\n`);
+    if (texts.length > 0) print(`${heading}:\n${texts.map((text) => `- ${printable(text)}`).join('\n')}\n`);
   }
 }

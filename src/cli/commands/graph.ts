@@ -10,9 +10,10 @@ import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { signature } from '../../canvas/canvas.ts';
 import { canvasGraph, canvasTree } from '../../canvas/graph.ts';
 import { decodeText } from '../../config/read-text.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { loads } from '../../protocol/serializers/json.ts';
 import { resultGraph } from '../../results/graph.ts';
-import { treeText, type Graph, type TreeNode } from '../../util/values/graph.ts';
+import { treeLines, type Graph, type TreeNode } from '../../util/values/graph.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
 import { print } from '../base/printing.ts';
@@ -82,5 +83,5 @@ function formatOption(): Option {
 }
 
 function draw(format: GraphFlags['format'], graph: Graph, tree: TreeNode): void {
-  print(format === 'dot' ? graph.toDot() : treeText(tree));
+  print((format === 'dot' ? graph.toDot().split('\n') : treeLines(tree)).map(printable).join('\n'));
 }

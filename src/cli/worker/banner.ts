@@ -5,6 +5,7 @@ import { platform, release } from 'node:os';
 import type { QueueDeclaration } from '../../broker/routing/queue.ts';
 import { brokerSettings } from '../../broker/base/settings.ts';
 import type { Celeriac } from '../../app/app.ts';
+import { printable } from '../../log/celery-log-lines.ts';
 import { maskUrl } from '../../util/values/masked-url.ts';
 import { packageVersion } from '../../util/system/package-version.ts';
 import type { AutoscaleRange } from '../../worker/pool/base/autoscale.ts';
@@ -58,7 +59,7 @@ export function banner({ app, nodename, pool, concurrency, autoscale, queues, ta
   const lines = facts.map((fact, row) => `${ART[row] ?? MARGIN}${fact}`.trimEnd());
   const names = tasks === 'none' ? [] : app.registry.names({ builtins: tasks === 'all' });
   const listed = tasks === 'none' ? [] : ['[tasks]', ...names.map((name) => `  . ${name}`), ''];
-  return [' ', ...lines, '', ...listed, ''].join('\n');
+  return [' ', ...lines, '', ...listed, ''].map(printable).join('\n');
 }
 
 function queueLine({ name, exchange, exchangeType, routingKey }: QueueDeclaration): string {

@@ -43,13 +43,13 @@ export class Graph {
   }
 }
 
-/** A node of a tree that `treeText` renders with one line per node, indenting children under their parent. */
+/** A node of a tree that `treeLines` renders with one line per node, indenting children under their parent. */
 export interface TreeNode {
   readonly label: string;
   readonly children: readonly TreeNode[];
 }
 
-export function treeText(root: TreeNode): string {
+export function treeLines(root: TreeNode): string[] {
   const lines: string[] = [];
   const stack: { readonly node: TreeNode; readonly depth: number }[] = [{ node: root, depth: 0 }];
   for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
@@ -57,7 +57,7 @@ export function treeText(root: TreeNode): string {
     lines.push(`${'  '.repeat(depth)}${node.label}`);
     for (const child of node.children.toReversed()) stack.push({ node: child, depth: depth + 1 });
   }
-  return lines.join('\n');
+  return lines;
 }
 
 function quoted(text: string): string {

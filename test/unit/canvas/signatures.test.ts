@@ -15,7 +15,7 @@ import {
   type Chain,
 } from '../../../src/index.ts';
 import { canvasGraph, canvasTree } from '../../../src/canvas/graph.ts';
-import { treeText } from '../../../src/util/values/graph.ts';
+import { treeLines } from '../../../src/util/values/graph.ts';
 import { dumps } from '../../../src/protocol/serializers/json.ts';
 
 const s = (task: string, ...args: unknown[]): AnySignature => signature(task, { args });
@@ -314,10 +314,10 @@ describe('a canvas is rendered', () => {
   const canvas = (): AnySignature => chain(s('a', 1), group(s('b'), s('c').onError(s('e'))), s('d'));
 
   test('as a tree', () => {
-    expect(treeText(canvasTree(canvas()))).toBe(
+    expect(treeLines(canvasTree(canvas())).join('\n')).toBe(
       ['chain', '  a(1)', '  chord', '    b()', '    c()', '      error: e()', '    body: d()'].join('\n'),
     );
-    expect(treeText(canvasTree(group([])))).toBe('group');
+    expect(treeLines(canvasTree(group([])))).toEqual(['group']);
   });
 
   test('as a graph in DOT', () => {

@@ -16,7 +16,7 @@ import { PassThrough } from 'node:stream';
 import { openProcessLog } from '../../../src/cli/process/process-log.ts';
 import { Celeriac } from '../../../src/app/app.ts';
 import { ConfigError } from '../../../src/errors.ts';
-import { createLogger, type LogOptions, type RootLogger } from '../../../src/log.ts';
+import { createLogger, type Logger, type LogOptions, type RootLogger } from '../../../src/log.ts';
 import { logLines } from '../../../src/log/celery-log-lines.ts';
 import { asctime, supportsColor } from '../../../src/log/format.ts';
 import { WatchedFile } from '../../../src/log/watched-file.ts';
@@ -419,5 +419,24 @@ describe('rotation by size', () => {
     for (const line of ['one', 'two', 'six']) logger.info(line);
     await logger.close();
     expect(files()).toEqual({ 'w.log': 'six\n', 'w.log.1': 'two\n' });
+  });
+});
+
+test("a field never replaces a JSON line's own, and the methods work unbound", () => {
+  const { logger, text } = logTo({ format: 'json' });
+  const log: { error: Logger['error'] } = logger.child({ level: 'gold' });
+  const { error } = log;
+  error('the payment failed', { message: 'card declined', time: 3, pid: 'p-1', process: 'billing' });
+  expect(JSON.parse(text())).toEqual({
+    time: expect.stringMatching(/Z$/u),
+    level: 'ERROR',
+    process: 'MainProcess',
+    pid: process.pid,
+    message: 'the payment failed',
+    'fields.time': 3,
+    'fields.level': 'gold',
+    'fields.process': 'billing',
+    'fields.pid': 'p-1',
+    'fields.message': 'card declined',
   });
 });

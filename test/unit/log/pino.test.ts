@@ -62,3 +62,9 @@ test('an unsupported logger returned by a setupLogging receiver is reported in t
   off();
   expect(lines.join()).toContain('setupLogging returned an object that is not a supported logger');
 });
+
+test("a field never replaces the line's own", () => {
+  const { logger, lines } = keeping();
+  fromPino(logger).child({ level: 'gold' }).error('failed', { msg: 'declined' });
+  expect(lines).toEqual([{ level: 50, msg: 'failed', 'fields.level': 'gold', 'fields.msg': 'declined' }]);
+});

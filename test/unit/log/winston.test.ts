@@ -47,7 +47,7 @@ test('winston receives fields, errors and child logger fields', () => {
   task.info('paid', { order: 17, message: 'a field of this name' });
   (task.error as (...given: unknown[]) => void)(new Error('no paper'));
   expect(lines).toEqual([
-    { level: 'info', message: 'paid', order: 17, task_id: 'a' },
+    { level: 'info', message: 'paid', order: 17, task_id: 'a', 'fields.message': 'a field of this name' },
     { level: 'error', message: 'Error: no paper', stack: expect.stringContaining('winston.test.ts'), task_id: 'a' },
   ]);
 });
@@ -77,4 +77,10 @@ test('a line that is logged after the flush is dropped, and does not crash the p
   logger.info('too late');
   await new Promise(setImmediate);
   expect(lines).toEqual([{ level: 'info', message: 'last' }]);
+});
+
+test("a field never replaces the line's own", () => {
+  const { logger, lines } = keeping();
+  fromWinston(logger).child({ level: 'gold' }).error('failed', { message: 'declined' });
+  expect(lines).toEqual([{ level: 'error', message: 'failed', 'fields.level': 'gold', 'fields.message': 'declined' }]);
 });

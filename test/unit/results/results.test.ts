@@ -8,7 +8,7 @@ import { resultGraph } from '../../../src/results/graph.ts';
 import { lineageOf } from '../../../src/results/lineage.ts';
 import { resultFromTuple } from '../../../src/results/read-tuple.ts';
 import type { ResultBase, ResultPorts } from '../../../src/results/result-base.ts';
-import { treeText } from '../../../src/util/values/graph.ts';
+import { treeLines } from '../../../src/util/values/graph.ts';
 
 /** A fake backend with a state, a result and children for each id. */
 function portsOf(
@@ -178,7 +178,7 @@ describe("a task's child results", () => {
 
   test('can be rendered as a tree or a DOT graph', async () => {
     const { graph, tree } = await resultGraph(new AsyncResult('a', portsOf(stored)));
-    expect(treeText(tree)).toBe(['a SUCCESS', '  b SUCCESS', '  g group', '    c SUCCESS', '    d SUCCESS'].join('\n'));
+    expect(treeLines(tree)).toEqual(['a SUCCESS', '  b SUCCESS', '  g group', '    c SUCCESS', '    d SUCCESS']);
     expect(graph.toDot()).toContain('"a" -> "g"');
   });
 
@@ -186,7 +186,7 @@ describe("a task's child results", () => {
     const { d: _, ...others } = stored;
     await expect(resultGraph(new AsyncResult('a', portsOf(others)))).rejects.toBeInstanceOf(IncompleteStreamError);
     const { tree } = await resultGraph(new AsyncResult('a', portsOf(others)), true);
-    expect(treeText(tree)).toContain('d PENDING');
+    expect(treeLines(tree).join('\n')).toContain('d PENDING');
   });
 
   test('do not loop forever if a result is its own child', async () => {

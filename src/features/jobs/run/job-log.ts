@@ -4,7 +4,7 @@
  * logged only once.
  */
 import type { KeyValue } from '../../../backend/key-value.ts';
-import { errorText, readMessage, readPrintedFields } from '../../../log/normalize-args.ts';
+import { errorText, readMessage, readPrintedFields, withoutClashes } from '../../../log/normalize-args.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import { saferepr } from '../../../protocol/values/saferepr.ts';
 import { cutText } from '../../../util/values/cut-text.ts';
@@ -36,21 +36,11 @@ export class JobLog implements TaskLogger {
     this.#options = options;
   }
 
-  debug(message: unknown, fields?: unknown): void {
-    this.#add('debug', message, fields);
-  }
-
-  info(message: unknown, fields?: unknown): void {
-    this.#add('info', message, fields);
-  }
-
-  warn(message: unknown, fields?: unknown): void {
-    this.#add('warn', message, fields);
-  }
-
-  error(message: unknown, fields?: unknown): void {
-    this.#add('error', message, fields);
-  }
+  // These are properties, so that they work unbound, as in `.catch(task.log.error)`.
+  readonly debug = (message: unknown, fields?: unknown): void => this.#add('debug', message, fields);
+  readonly info = (message: unknown, fields?: unknown): void => this.#add('info', message, fields);
+  readonly warn = (message: unknown, fields?: unknown): void => this.#add('warn', message, fields);
+  readonly error = (message: unknown, fields?: unknown): void => this.#add('error', message, fields);
 
   /** Resolves when all lines logged so far have been written to Redis or dropped after an error. */
   async written(): Promise<void> {
@@ -99,7 +89,7 @@ function line(timestamp: string, level: string, message: string, { error, ...res
   const fields = withoutRequests(error === undefined ? rest : { ...rest, error: errorText(error) }) as Fields;
   const head = { timestamp, level: level.toUpperCase(), message: truncate(message) };
   try {
-    const text = dumps({ ...fields, ...head });
+    const text = dumps({ ...withoutClashes(fields, Object.keys(head)), ...head });
     if (text.length <= MAX_CHARACTERS * 2) return text;
   } catch {
     // The fields cannot be serialized, so fall back to their Python repr below.

@@ -32,25 +32,12 @@ export class ChildLogger implements Logger {
     this.#levels = this.#isTask ? options.taskLevels : options.levels;
   }
 
-  debug(message: string, fields?: LogFields): void {
-    this.#write('debug', message, fields);
-  }
-
-  info(message: string, fields?: LogFields): void {
-    this.#write('info', message, fields);
-  }
-
-  warn(message: string, fields?: LogFields): void {
-    this.#write('warn', message, fields);
-  }
-
-  error(message: string, fields?: LogFields): void {
-    this.#write('error', message, fields);
-  }
-
-  critical(message: string, fields?: LogFields): void {
-    this.#write('critical', message, fields);
-  }
+  // These are properties, so that they work unbound, as in `.catch(task.logger.error)`.
+  readonly debug = (message: string, fields?: LogFields): void => this.#write('debug', message, fields);
+  readonly info = (message: string, fields?: LogFields): void => this.#write('info', message, fields);
+  readonly warn = (message: string, fields?: LogFields): void => this.#write('warn', message, fields);
+  readonly error = (message: string, fields?: LogFields): void => this.#write('error', message, fields);
+  readonly critical = (message: string, fields?: LogFields): void => this.#write('critical', message, fields);
 
   child(fields: LogFields): Logger {
     return new ChildLogger(this.#options, { ...this.#fields, ...fields });
