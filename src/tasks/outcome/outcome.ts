@@ -120,6 +120,16 @@ export interface LostOutcome {
   readonly signal: string | null;
   /** Number of tasks that were running in the process or thread when it died. */
   readonly suspects: number;
+  /** Set by `lostForGood`. It is the text of the error. */
+  readonly reason?: string;
+}
+
+/**
+ * Returns the outcome of a run that fails with WorkerLostError and is never retried. Its handler may still be at work,
+ * as in a worker that is only cut off, so a retry could run beside it.
+ */
+export function lostForGood(reason: string): LostOutcome {
+  return { kind: 'lost', pid: 0, exitCode: null, signal: null, suspects: 0, reason };
 }
 
 /** The outcomes that `runTask` can return. They exclude the hard time limit and a lost process. */

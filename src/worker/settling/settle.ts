@@ -63,8 +63,8 @@ import { endUnstored } from './unstored.ts';
 import { reportSuccess } from './log-outcome.ts';
 
 /**
- * The state passed to `taskPostrun` receivers for each outcome. Other outcomes send no signal here, because the process
- * died, the signal was already sent, or the task never ran.
+ * The state passed to `taskPostrun` receivers for each outcome. Other outcomes send no signal here, because the signal
+ * was already sent, or the task never ran. A process that has died sends none either.
  */
 const POSTRUN_STATE: Readonly<Partial<Record<RequestOutcome['kind'], string>>> = {
   success: 'SUCCESS',
@@ -74,6 +74,7 @@ const POSTRUN_STATE: Readonly<Partial<Record<RequestOutcome['kind'], string>>> =
   paused: 'PAUSED',
   revoked: 'REVOKED',
   timeout: 'FAILURE',
+  lost: 'FAILURE',
 };
 
 export class Settlement {

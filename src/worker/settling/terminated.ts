@@ -40,11 +40,13 @@ export async function settleTimeout(
  */
 export async function settleLost(request: Request, outcome: LostOutcome, ports: SettlementPorts): Promise<void> {
   const { events, logger, maxCrashes } = ports;
-  const { acksOnFailure, rejectOnWorkerLost, retryOnWorkerLost } = request.type;
+  const { acksOnFailure } = request.type;
+  const mayRunAgain = outcome.reason === undefined;
+  const retryOnWorkerLost = mayRunAgain && request.type.retryOnWorkerLost;
   const isLastAttempt = retryOnWorkerLost && !request.hasRetriesLeft;
   if (retryOnWorkerLost && !isLastAttempt && (await retryLost(request, toWireException(workerLost(outcome)), ports)))
     return;
-  const isRequeued = rejectOnWorkerLost && !isLastAttempt && !request.isAcknowledged;
+  const isRequeued = mayRunAgain && request.type.rejectOnWorkerLost && !isLastAttempt && !request.isAcknowledged;
   const crashes = isRequeued ? crashesAfter(request, outcome, ports) : null;
   const isPoison = crashes !== null && exceedsCrashLimit(crashes, maxCrashes);
   request.isPoison = isPoison;
@@ -79,6 +81,6 @@ async function retryLost(request: Request, exception: WireException, ports: Sett
 }
 
 export function workerLost(outcome: LostOutcome): PythonError {
-  const text = `Worker exited prematurely: ${exitStatus(outcome)} Job: ${outcome.pid}.`;
+  const text = outcome.reason ?? `Worker exited prematurely: ${exitStatus(outcome)} Job: ${outcome.pid}.`;
   return new PythonError('WorkerLostError', [text], { module: 'billiard.exceptions' });
 }

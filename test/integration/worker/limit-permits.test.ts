@@ -1,6 +1,5 @@
-/** Limits in a worker, combined with retries, revokes, time limits, a lost lease and tasks that no worker runs. */
+/** Limits in a worker, combined with retries, revokes, time limits and tasks that no worker runs. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { once } from 'node:events';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
@@ -113,32 +112,6 @@ test.each(['its hard time limit', 'terminate'])(
     await until('the second to run', () => ran.length === 2);
   },
 );
-
-test('a worker aborts a task whose lost permit another task has taken, and the acksLate task runs again', async () => {
-  await start((app) => {
-    for (const [name, options] of [
-      ['limited', { limits: { concurrency: 1 } }],
-      ['free', {}],
-    ] as const) {
-      app.task(name, { bind: true, acksLate: true, ...options }, async (task) => {
-        ran.push(name);
-        if (task.request.redelivered) return 'again';
-        await Promise.race([once(task.signal, 'abort'), release.promise]);
-        // The other task ends.
-        if (task.signal.aborted) await redis.command('DEL', 'celeriac:running:limited');
-        task.signal.throwIfAborted();
-        return 'undisturbed';
-      });
-    }
-  });
-  const [limited, free] = [await client.sendTask('limited'), await client.sendTask('free')];
-  await until('both to run', () => ran.length === 2);
-  // The permit is gone, but the limit still counts one running task.
-  await redis.command('DEL', ...((await redis.command('KEYS', 'celeriac:slots:*')) as string[]));
-  expect(await limited.get({ timeout: 60 })).toBe('again');
-  release.resolve(undefined);
-  expect(await free.get({ timeout: 60 })).toBe('undisturbed');
-});
 
 test('a task that was removed from the code while it waited fails, and the task behind it runs', async () => {
   const limits = { concurrency: 1, name: 'shared' };

@@ -10,6 +10,7 @@ import type { IdempotentCalls } from '../../../broker/holding/idempotent-calls.t
 import type { PlaceSettings } from '../../../broker/places/place.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { Coalescer } from '../../../util/async/coalescer.ts';
+import { LimitedSet } from '../../../util/values/limited-set.ts';
 import type { Idleness } from './idleness.ts';
 import { abandonedPermits, type JobLookup } from './retained-permits.ts';
 import {
@@ -20,6 +21,7 @@ import {
   RESTORE_PERMIT,
   type LostPermit,
   type PermitRelease,
+  type Restoration,
 } from './scripts.ts';
 import { admissionKeys } from '../keys.ts';
 
@@ -37,7 +39,10 @@ export interface PermitsOptions {
   readonly opened: (escapedQueues: readonly string[]) => void;
   /** Asks for a poll of the wait lists, which may call `releaseWith`. Returns false if that is not worthwhile. */
   readonly requestPoll: () => boolean;
-  /** Called when other workers considered this worker dead and have released these permits, or Redis has lost them. */
+  /**
+   * Called when other workers considered this worker dead and have released these permits, or Redis has lost them. Each
+   * check reports them again, until they are restored or released.
+   */
   readonly lost: (permits: ReadonlySet<string>) => void;
 }
 
@@ -59,22 +64,30 @@ interface Offer {
 }
 
 const MAX_CHUNK = 200;
+const MAX_STALE = 10_000;
 
 export class Permits implements OwnedResources {
   readonly #options: PermitsOptions;
   readonly #releases = new Coalescer<PendingRelease>(MAX_CHUNK, (chunk) => this.#releaseChunk(chunk));
   /** IDs of the permits (shares of a limit) that tasks in this worker currently use. */
   readonly #inUse = new Set<string>();
+  /** IDs of the last permits that were released as stale. The message of one may still be on its way to the gate. */
+  readonly #stale = new LimitedSet(MAX_STALE, Infinity, () => 0);
   #offer: Offer | undefined;
 
   constructor(options: PermitsOptions) {
     this.#options = options;
   }
 
-  /** Records that a task in this worker uses this permit (a share of its limits, already acquired in Redis). */
-  add(permit: string): void {
+  /**
+   * Records that a task in this worker uses a permit that Redis has granted. Returns false if the task took so long to
+   * get here that the permit was released as stale. It must then ask again.
+   */
+  claim(permit: string): boolean {
+    if (this.#stale.has(permit)) return false;
     if (permit !== '') this.#inUse.add(permit);
     this.#options.idleness.end();
+    return true;
   }
 
   get areInUse(): boolean {
@@ -88,17 +101,24 @@ export class Permits implements OwnedResources {
     return calls.retry('check a permit', () => PERMIT_COVERS.run(redis, settings.keys, instance, name, limitKeys));
   }
 
-  /** Acquires a permit again that Redis has lost. Returns false if its task must stop. */
-  async restore(permit: string, lost: LostPermit): Promise<boolean> {
+  /** Records the lost permit of a running task again, under this worker's present instance. */
+  async restore(holder: { permit: string | null }, lost: LostPermit): Promise<Restoration> {
     const { redis, settings, calls, channel } = this.#options;
-    const [instance = '', name = ''] = permit.split('/');
-    if (instance !== channel.instance) return false;
-    this.#inUse.add(permit);
-    const isRestored = await calls.retry('restore a permit', () =>
-      RESTORE_PERMIT.run(redis, settings.keys, instance, name, lost),
+    const { instance } = channel;
+    const permit = holder.permit ?? '';
+    const [owner, name] = [permitOwner(permit), permitName(permit)];
+    const restoration = await calls.retry('restore a permit', () =>
+      RESTORE_PERMIT.run(redis, settings.keys, instance, { ...lost, owner, name }),
     );
-    if (!isRestored) this.#inUse.delete(permit);
-    return isRestored;
+    if (restoration === 'taken' || restoration === 'no-lease') return restoration;
+    const restored = permitId(instance, name);
+    // The task may have ended during the call, and released only the former permit.
+    if (holder.permit === null) this.release(restored, { hasRun: true, comesAgain: false });
+    else {
+      this.#inUse.delete(permit);
+      this.#inUse.add((holder.permit = restored));
+    }
+    return restoration;
   }
 
   /** Postpones the next permit of the last of these limit keys that has a rate. Returns false if none has one. */
@@ -176,11 +196,11 @@ export class Permits implements OwnedResources {
   }
 
   async onStale(_instance: string, permits: readonly string[]): Promise<void> {
+    for (const permit of permits) this.#stale.add(permit);
     await Promise.all(permits.map((permit) => this.releaseAndWait(permit, { hasRun: false, comesAgain: true })));
   }
 
   onMissing(_instance: string, permits: readonly string[]): void {
-    for (const permit of permits) this.#inUse.delete(permit);
     this.#options.lost(new Set(permits));
   }
 
@@ -243,6 +263,11 @@ export class Permits implements OwnedResources {
  */
 export function permitId(instance: string, name: string): string {
   return name === '' ? '' : `${instance}/${name}`;
+}
+
+/** Returns the instance to which the permit with this id was granted. */
+export function permitOwner(id: string): string {
+  return id.split('/')[0] ?? '';
 }
 
 /** Returns the name under which Redis stores the permit with this id. */

@@ -140,20 +140,37 @@ export const PERMIT_COVERS = defineScript({
   reply: reply.flag,
 });
 
-export interface LostPermit {
-  readonly id: string;
-  /** The field of the task's message, or null if that is acknowledged. */
-  readonly field: string | null;
-  readonly limitKeys: readonly string[];
+export interface LostPermit extends Pick<AdmissionRequest, 'id' | 'limitKeys' | 'ordered'> {
+  readonly queue: string;
+  readonly position: number | null;
+  /** If true, the permit is not restored above a limit. */
+  readonly mustYield: boolean;
 }
+
+export type Restoration = 'restored' | 'exceeds' | 'taken' | 'no-lease';
 
 export const RESTORE_PERMIT = defineScript({
   file: 'features/admission/limits/lua/restore-permit.lua',
-  call: (keys: BrokerKeys, instance: string, name: string, { id, field, limitKeys }: LostPermit) => ({
-    keys: [admissionKeys.permits(keys, instance), keys.members, admissionKeys.permitOwners(keys), keys.held(instance)],
-    args: [keys.own, instance, name, id, field ?? '', ...limitKeys],
+  call: (keys: BrokerKeys, instance: string, lost: LostPermit & { readonly owner: string; readonly name: string }) => ({
+    keys: [
+      admissionKeys.permits(keys, instance),
+      keys.members,
+      admissionKeys.permitOwners(keys),
+      admissionKeys.permits(keys, lost.owner),
+    ],
+    args: [
+      keys.own,
+      instance,
+      lost.name,
+      lost.id,
+      bit(lost.mustYield),
+      keys.escapeQueue(lost.queue),
+      lost.ordered ?? '',
+      lost.position ?? '',
+      ...lost.limitKeys,
+    ],
   }),
-  reply: reply.flag,
+  reply: (restoration) => reply.text(restoration) as Restoration,
 });
 
 export const POSTPONE_RATE = defineScript({

@@ -202,7 +202,7 @@ export class WaitLists implements WaitListSource {
   /** Checks in Redis whether a message's limits let it start. The result is passed to `admission.onResult`. */
   admit(admission: Admission): void {
     // An error can be ignored, because the maintenance does the same from now on, and reports it.
-    if (this.#idleness.isIdle) this.#restoreLimits().catch(() => undefined);
+    if (this.#idleness.isIdle) this.restoreLimits().catch(() => undefined);
     this.#idleness.end();
     admission.delivery.isCheckingLimit = true;
     if (this.#fairQueues.has(admission.delivery.queue)) this.#fairPending += 1;
@@ -303,7 +303,7 @@ export class WaitLists implements WaitListSource {
    */
   async maintain(): Promise<void> {
     const { redis, settings, channel, ended, shownQueues } = this.#options;
-    await this.#restoreLimits();
+    await this.restoreLimits();
     await this.permits.maintain();
     await this.#checkForPythonWorkers();
     for (const queue of channel.queues) {
@@ -337,7 +337,8 @@ export class WaitLists implements WaitListSource {
     this.#options.subscriber.destroy();
   }
 
-  async #restoreLimits(): Promise<void> {
+  /** Declares this worker's limits again if Redis has lost them. */
+  async restoreLimits(): Promise<void> {
     const { redis, settings, limitConfigs } = this.#options;
     if (limitConfigs !== undefined) await restoreLimits(redis, settings.keys, limitConfigs);
   }
@@ -362,7 +363,8 @@ export class WaitLists implements WaitListSource {
       .map(({ task }) => task);
     refundUnused(tokens, borrowed, started);
     let isWaiting = false;
-    for (const [i, { delivery, task, onResult }] of chunk.entries()) {
+    for (const [i, admission] of chunk.entries()) {
+      const { delivery, task, onResult } = admission;
       const verdict = verdicts[i] ?? 'closed';
       delivery.isCheckingLimit = false;
       // The script has deleted the message's record as unsorted. If this worker had lost the message, the record must
@@ -375,9 +377,11 @@ export class WaitLists implements WaitListSource {
         // The other messages were fetched regardless of the worker's demand, so there can be any number of them.
         if (!this.#fairQueues.has(delivery.queue) && !this.#limitedUntil.has(task)) this.#displaced += 1;
       } else if (typeof verdict === 'string') this.#limitedUntil.set(task, Date.now() + LIMITED_MS);
-      else {
+      else if (this.permits.claim(permitId(instance, verdict.permit)))
         delivery.permit = permitId(instance, verdict.permit);
-        this.permits.add(delivery.permit);
+      else {
+        this.admit({ ...admission, isFirst: true });
+        continue;
       }
       isWaiting ||= delivery.permit === null;
       onResult(delivery.permit !== null);

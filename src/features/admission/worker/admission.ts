@@ -51,10 +51,6 @@ export class Admission implements WorkerFeature, Resources {
     return false;
   }
 
-  hasAborted(request: Request): boolean {
-    return this.limits?.aborted.has(request) === true;
-  }
-
   mayEnd(request: Request): GateResult {
     return this.debounce.mayEnd(request);
   }

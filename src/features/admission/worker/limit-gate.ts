@@ -12,6 +12,7 @@ import { PythonError } from '../../../protocol/exceptions.ts';
 import { BadKey } from '../../../tasks/arguments/argument-key.ts';
 import { readMapCall } from '../../../tasks/map-slices.ts';
 import type { QueueLimitOptions } from '../limits/options.ts';
+import { permitOwner } from '../limits/permits.ts';
 import { limitKeyOf, rulesOf, type Rule } from '../limits/rules.ts';
 import type { NextCall } from '../../../tasks/outcome/predicates.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
@@ -37,8 +38,6 @@ type LimitedCall = Pick<Request, 'args' | 'kwargs'> & { readonly definition: Tas
 
 export class LimitGate {
   readonly waitLists: WaitLists;
-  /** The runs that were aborted because their permit is gone. */
-  readonly aborted = new WeakSet<Request>();
   readonly #parts: LimitPorts;
   readonly #queueLimits: ReadonlyMap<string, QueueLimitOptions>;
   readonly #rules = new Map<TaskDefinition, Map<string, readonly Rule[]>>();
@@ -60,8 +59,9 @@ export class LimitGate {
     const { waitLists } = this;
     const { delivery, type, id, expiresAtMs } = request;
     if (delivery.permit !== null) {
-      waitLists.permits.add(delivery.permit);
-      return true;
+      if (waitLists.permits.claim(delivery.permit)) return true;
+      delivery.permit = null;
+      delivery.hadTurn = true;
     }
     if (!this.appliesTo(request)) return true;
     const keys = this.#readKeys(request, this.#rulesOf(request));
@@ -152,34 +152,57 @@ export class LimitGate {
   }
 
   /**
-   * Handles permits that Redis has lost, or that other workers released because they considered this worker dead. A
-   * running task gets its permit again if it can, and is aborted otherwise. Waiting requests are requeued.
+   * Handles permits that Redis has lost, or that other workers released because they considered this worker dead.
+   * Waiting requests are requeued. A request that is just starting is left to the next check.
    */
-  async abortLostPermits(permits: ReadonlySet<string>): Promise<void> {
-    const { logger, pool, state, unfinished } = this.#parts;
+  async recoverPermits(permits: ReadonlySet<string>): Promise<void> {
+    const { state, unfinished } = this.#parts;
     const isLost = (request: Request): boolean =>
       permits.has(request.delivery.permit ?? '') && this.#limitsConcurrency(request);
-    const running = [...state.active].filter((each) => each.isRunning && isLost(each));
-    const restoring = running.map((request) => this.#restorePermit(request));
+    const running = [...state.active].filter((request) => isUndisturbed(request) && isLost(request));
     const requeuing = unfinished.requeue(unfinished.removeWaiting(isLost));
-    const [restored] = await Promise.all([Promise.all(restoring), requeuing]);
-    for (const request of running.filter((each, i) => each.isRunning && restored[i] !== true)) {
-      const { name, id, logFields } = request;
-      logger.warn(
-        `Task ${name}[${id}] is asked to stop: its limit permit is gone, because the worker lost its lease or Redis lost writes`,
-        logFields,
-      );
-      this.aborted.add(request);
-      pool.abort(request, new WorkerShutdownError('the worker lost its lease'));
+    await Promise.all([requeuing, running.length > 0 && this.#restorePermits(running)]);
+  }
+
+  async #restorePermits(running: readonly Request[]): Promise<void> {
+    try {
+      // A permit counts only against the limits that Redis knows.
+      await this.waitLists.restoreLimits();
+      await Promise.all(running.filter(isUndisturbed).map((request) => this.#restoreOrAbort(request)));
+    } catch (error) {
+      this.#parts.logger.warn('Could not record lost permits again; the next check repeats that', { error });
     }
   }
 
-  async #restorePermit(request: Request): Promise<boolean> {
-    const { id, delivery, isAcknowledged } = request;
+  /**
+   * A run is aborted only if another worker has its message, or if this worker was declared dead and another task has
+   * got the permit. The run would then write beside its successor. Any other run is healthy, and goes on.
+   */
+  async #restoreOrAbort(request: Request): Promise<void> {
+    const { channel, logger } = this.#parts;
+    const { name, id, delivery, logFields } = request;
+    if (!request.isAcknowledged && channel.hasLost(delivery)) {
+      request.isFenced = true;
+      return this.#abort(request, 'another worker has taken over its message');
+    }
     const keys = this.#readKeys(request, this.#rulesOf(request));
-    if (keys instanceof Error) return false;
-    const lost = { id, field: isAcknowledged ? null : delivery.field, limitKeys: keys.limitKeys };
-    return this.waitLists.permits.restore(delivery.permit ?? '', lost).catch(() => false);
+    // Until it has rejoined, an overdue worker does not know whether it was declared dead.
+    if (keys instanceof Error || channel.membership.isOverdue) return;
+    const { queue, position, permit } = delivery;
+    const mustYield = channel.membership.wasRecovered(permitOwner(permit ?? ''));
+    const restoration = await this.waitLists.permits.restore(delivery, { id, queue, position, mustYield, ...keys });
+    if (restoration === 'exceeds')
+      logger.warn(`Task ${name}[${id}] runs above its concurrency limit, because Redis lost its permit`, logFields);
+    if (restoration !== 'taken' || !isUndisturbed(request)) return;
+    const why = 'its worker was declared dead, and another task has taken its permit';
+    request.lostReason = `The task was aborted, because ${why}.`;
+    this.#abort(request, why);
+  }
+
+  #abort(request: Request, why: string): void {
+    const { logger, pool } = this.#parts;
+    logger.warn(`Task ${request.name}[${request.id}] is asked to stop: ${why}`, request.logFields);
+    pool.abort(request, new WorkerShutdownError('the worker lost its lease'));
   }
 
   #limitsConcurrency(request: Request): boolean {
@@ -264,4 +287,9 @@ export class LimitGate {
       `Task ${name}[${id}] shares its limit with other calls that lack a key: the message ${reason}. Further occurrences are not logged`,
     );
   }
+}
+
+/** Returns true for a run that has neither ended nor been aborted for a lost message or permit. */
+function isUndisturbed({ isRunning, isFenced, lostReason }: Request): boolean {
+  return isRunning && !isFenced && lostReason === null;
 }

@@ -58,7 +58,7 @@ export async function setupLimits(parts: SetupPorts, jobs: Jobs): Promise<LimitG
     memorySeconds: config.celeriacNeighbourMemory,
     currentJob: async (id) => (await jobs.runs?.current(id)) ?? null,
     isUnknownEverywhere: (queue, task) => parts.peers?.otherTasks.isUnregistered(queue, task) === true,
-    lost: (permits) => background.run('aborting tasks that lost their permits', gate.abortLostPermits(permits)),
+    lost: (permits) => background.run('recovering lost permits', gate.recoverPermits(permits)),
     declined: () => dispatcher.poolChanged(),
   });
   const gate: LimitGate = new LimitGate(parts, waitLists, queueLimits);

@@ -34,6 +34,7 @@ export function continuationOf(request: Request): Continuation | null {
       return { kind: 'retry', next };
     }
     case 'lost':
+      if (end.reason !== undefined) return null;
       return type.retryOnWorkerLost && request.hasRetriesLeft ? { kind: 'retry', next: same } : null;
     case 'paused':
       return { kind: 'pause', next: null };

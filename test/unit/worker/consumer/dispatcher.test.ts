@@ -32,7 +32,7 @@ function stagesWith({
     acceptance: { accept },
     ownership: { beforeOutcome: () => undefined },
     settlement: { settle },
-    features: { left: () => undefined, hasAborted: () => false, trackerOf: () => undefined },
+    features: { left: () => undefined, trackerOf: () => undefined },
   };
 }
 

@@ -54,7 +54,7 @@ function start(given: Partial<CrashIsolationOptions> = {}): void {
       gates: { pending: 0 },
       acceptance: { accept: (request) => active.add(request).has(request) },
       settlement: { settle: async (request) => void running.delete(request.name) },
-      features: { left: (request) => active.delete(request), hasAborted: () => false, trackerOf: () => undefined },
+      features: { left: (request) => active.delete(request), trackerOf: () => undefined },
     },
     started: () => undefined,
     failed: (_request, error) => {
