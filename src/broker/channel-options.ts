@@ -11,6 +11,7 @@ import type { Delivery } from './holding/delivery.ts';
 import type { FallbackResponderSpec } from './leases/lease-manager.ts';
 import type { MemberBinding } from './leases/scripts.ts';
 import type { QueueDeclaration } from './routing/queue.ts';
+import type { LoopBlockLimit } from '../util/system/loop-block-limit.ts';
 
 export interface ChannelOptions {
   readonly target: RedisTarget;
@@ -37,7 +38,7 @@ export interface ChannelOptions {
   readonly unackedMutexExpireSeconds: number;
   readonly unackedRestoreLimit: number | null;
   readonly unackedRestoreIntervalSeconds: number;
-  readonly loopBlockLimitSeconds: number;
+  readonly loopBlockLimit: LoopBlockLimit;
   /** The thread that responds to remote control while the event loop is blocked. */
   readonly fallbackResponder?: FallbackResponderSpec | undefined;
   readonly maxMessageBytes: number;

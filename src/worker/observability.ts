@@ -44,7 +44,7 @@ export async function startProbes(
     healthPort,
     metricsPort,
     host,
-    loopBlockLimitSeconds: worker.loopBlockLimitSeconds,
+    loopBlockLimit: worker.loopBlockLimit,
     isConsuming: () => worker.isConsuming,
     warning: () => worker.brokerWarning,
     metrics:

@@ -12,6 +12,7 @@ import type { RedisPort } from '../../src/redis/base/port.ts';
 import { parseRedisTarget } from '../../src/redis/address/url.ts';
 import { autoClose, onCleanup } from './cleanup.ts';
 import { keepingLogger } from './quiet-logger.ts';
+import { LoopBlockLimit } from '../../src/util/system/loop-block-limit.ts';
 
 export interface TestChannel {
   readonly channel: Channel;
@@ -44,7 +45,7 @@ export function testChannel(url: string, overrides: Partial<ChannelOptions> = {}
     unackedMutexExpireSeconds: 300,
     unackedRestoreLimit: null,
     unackedRestoreIntervalSeconds: 100,
-    loopBlockLimitSeconds: 60,
+    loopBlockLimit: new LoopBlockLimit({ defaultSeconds: 60 }),
     maxMessageBytes: 1_000_000,
     quarantineMaxLength: 1000,
     demand: () => ({

@@ -11,6 +11,7 @@ import { ACK, REQUEUE } from '../holding/scripts.ts';
 import { HOLD_DEFERRED, type Origin } from '../places/scripts.ts';
 import { HOLD_QUEUED } from './scripts.ts';
 import type { BrokerSettings } from '../base/settings.ts';
+import { LoopBlockLimit } from '../../util/system/loop-block-limit.ts';
 
 export interface TransfersOptions {
   readonly redis: RedisPort;
@@ -55,7 +56,7 @@ export class Transfers {
       ...options,
       keys,
       visibilityTimeoutSeconds,
-      loopBlockLimitSeconds: visibilityTimeoutSeconds,
+      loopBlockLimit: new LoopBlockLimit({ defaultSeconds: visibilityTimeoutSeconds }),
       connection: { target, options: connection },
       onRejoined: () => undefined,
       onRenewedLate: () => undefined,

@@ -14,7 +14,7 @@ import { LeaseRenewal, type LeaseReport } from './lease-renewal.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 
 const data = workerData as LeaseThreadData;
-const { leaseSeconds, intervalSeconds, heartbeat, blockLimitSeconds: limit } = data;
+const { leaseSeconds, intervalSeconds, heartbeat, blockLimit } = data;
 // Reconnect forever, with short delays. After a long Redis outage every worker's lease has expired, and other workers
 // wait only one lease duration before they declare this one dead and requeue its messages. The renewal must get through
 // before then.
@@ -33,6 +33,7 @@ redis.on('ready', () => report({ kind: 'connection', failure: null }));
 const renewal = new LeaseRenewal(redis, data, report);
 let isStopped = false;
 let lastBeat = Atomics.load(heartbeat, 0);
+let lastLimit = Atomics.load(blockLimit, 0);
 let lastBeatAt = Date.now();
 let watchedAt = Date.now();
 let timer: NodeJS.Timeout | undefined;
@@ -46,13 +47,15 @@ const RESPONDER_AFTER_MS = 1000;
 function watchLoop(): void {
   const now = Date.now();
   const current = Atomics.load(heartbeat, 0);
+  const limit = Atomics.load(blockLimit, 0);
   // This function runs every second. A gap of over 5 s means that this thread was not running either, so the whole
   // process was suspended (SIGSTOP, machine sleep). That must not count as a blocked event loop, which would get the
   // process killed.
   const wholeProcessStopped = now - watchedAt > 5000;
   watchedAt = now;
-  if (current !== lastBeat || wholeProcessStopped) {
+  if (current !== lastBeat || limit !== lastLimit || wholeProcessStopped) {
     lastBeat = current;
+    lastLimit = limit;
     lastBeatAt = now;
     void responder?.terminate();
     responder = undefined;

@@ -137,7 +137,7 @@ export const OWN = {
   celeriac_loop_block_limit: row(
     nullable(amount),
     null,
-    'If the event loop is blocked for this long, the worker exits and other workers take over its messages; null or 0: task_time_limit plus 30 s, or else the visibility timeout.',
+    'If the event loop is blocked for this long, the worker exits and other workers take over its messages; null or 0: task_time_limit plus 30 s, or else the visibility timeout, but at least 30 s more than the hard time limit of each task that runs on that loop.',
     SECONDS,
   ),
 } as const;

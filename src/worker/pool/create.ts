@@ -12,6 +12,7 @@ import { ChildPool } from './parent/child-pool.ts';
 import type { Pool } from './base/pool.ts';
 import { processLauncher } from './parent/process-link.ts';
 import { launchThread } from './parent/thread-link.ts';
+import type { LoopBlockLimit } from '../../util/system/loop-block-limit.ts';
 
 /**
  * How a worker runs tasks: concurrently on its event loop (`async`), one at a time (`solo`), in worker threads
@@ -49,6 +50,8 @@ export interface PoolOptions {
   readonly logger: Logger;
   /** Returns the requests that are currently running. */
   readonly running: () => Iterable<Request>;
+  /** Raised for the tasks that run on the worker's own event loop. */
+  readonly loopBlockLimit?: LoopBlockLimit;
   readonly config: Config;
   /** The worker's node name, such as `celery@host`. */
   readonly nodename: string;
@@ -84,8 +87,15 @@ const ALIVE_SECONDS = 60;
 export function createPool(options: PoolOptions): Pool {
   const { name, concurrency, runtime, logger, config, nodename } = options;
   if (name === 'async' || name === 'solo') {
-    const { running } = options;
-    return new AsyncPool({ name, concurrency: name === 'solo' ? 1 : concurrency, runtime, logger, running });
+    const { running, loopBlockLimit } = options;
+    return new AsyncPool({
+      name,
+      concurrency: name === 'solo' ? 1 : concurrency,
+      runtime,
+      logger,
+      running,
+      loopBlockLimit,
+    });
   }
   if (name === 'prefork' && 'deno' in process.versions) {
     throw new ConfigError(

@@ -12,14 +12,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net';
 import { constants, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
-import {
-  BEAT,
-  BLOCK_LIMIT_SECONDS,
-  CONSUMING,
-  type ProbeCommand,
-  type ProbeReport,
-  type ProbeThreadData,
-} from './protocol.ts';
+import { BEAT, CONSUMING, type ProbeCommand, type ProbeReport, type ProbeThreadData } from './protocol.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 
@@ -28,8 +21,9 @@ const METRICS_TIMEOUT_MS = 2000;
 /** Timeout for a client to send its complete HTTP request. */
 const REQUEST_TIMEOUT_MS = 5000;
 
-const { healthPort, metricsPort, host, shared } = workerData as ProbeThreadData;
+const { healthPort, metricsPort, host, shared, blockLimit } = workerData as ProbeThreadData;
 let beat = Atomics.load(shared, BEAT);
+let limit = Atomics.load(blockLimit, 0);
 let beatAt = performance.now();
 let watchedAt = performance.now();
 let metrics: { readonly text: string; readonly contentType: string } | undefined;
@@ -46,17 +40,18 @@ function blockedSeconds(): number {
 function watch(): void {
   const now = performance.now();
   const current = Atomics.load(shared, BEAT);
+  const currentLimit = Atomics.load(blockLimit, 0);
   // This function runs every 500 ms. If it has not run for 5 s, the whole process was suspended, including this thread.
   // Restart the measurement, so that /livez does not report the pause as a blocked event loop in the worker.
   const wasStopped = now - watchedAt > 5000;
   watchedAt = now;
-  if (current === beat && !wasStopped) return;
+  if (current === beat && currentLimit === limit && !wasStopped) return;
   beat = current;
+  limit = currentLimit;
   beatAt = now;
 }
 
 function livez(): [status: number, text: string] {
-  const limit = Atomics.load(shared, BLOCK_LIMIT_SECONDS);
   const blocked = blockedSeconds();
   return blocked <= limit ? [200, 'ok'] : [503, `the event loop has been blocked for ${Math.round(blocked)} s`];
 }

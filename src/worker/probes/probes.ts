@@ -9,7 +9,6 @@ import type { Logger } from '../../log.ts';
 import { siblingModule } from '../../util/system/sibling-module.ts';
 import {
   BEAT,
-  BLOCK_LIMIT_SECONDS,
   CONSUMING,
   SHARED_LENGTH,
   type ProbeCommand,
@@ -17,13 +16,14 @@ import {
   type ProbeThreadData,
 } from './protocol.ts';
 import { setInterval } from '../../util/async/timers.ts';
+import type { LoopBlockLimit } from '../../util/system/loop-block-limit.ts';
 
 export interface ProbeOptions {
   readonly healthPort: number | null;
   readonly metricsPort: number | null;
   readonly host: string | null;
   /** /livez fails once the event loop has been blocked for longer than this. */
-  readonly loopBlockLimitSeconds: number;
+  readonly loopBlockLimit: LoopBlockLimit;
   readonly isConsuming: () => boolean;
   /** Returns a warning to show in the /readyz response. A warning does not make the probe fail. */
   readonly warning: () => string | undefined;
@@ -49,10 +49,15 @@ export class Probes {
    * @throws ConfigError if a port cannot be bound.
    */
   async start(): Promise<{ readonly healthPort: number | null; readonly metricsPort: number | null }> {
-    const { healthPort, metricsPort, host, loopBlockLimitSeconds, logger } = this.#options;
-    Atomics.store(this.#shared, BLOCK_LIMIT_SECONDS, Math.ceil(Math.min(loopBlockLimitSeconds, 2 ** 31 - 1)));
+    const { healthPort, metricsPort, host, loopBlockLimit, logger } = this.#options;
     setInterval(() => this.#beat(), BEAT_MS).unref();
-    const workerData: ProbeThreadData = { healthPort, metricsPort, host, shared: this.#shared };
+    const workerData: ProbeThreadData = {
+      healthPort,
+      metricsPort,
+      host,
+      shared: this.#shared,
+      blockLimit: loopBlockLimit.shared,
+    };
     const thread = new Thread(siblingModule('./probe-thread', import.meta.url), {
       workerData,
       name: 'celeriac-probes',

@@ -3,8 +3,7 @@
 /** Indexes into the shared Int32Array. The worker writes the values, and the probe thread reads them. */
 export const CONSUMING = 0;
 export const BEAT = 1;
-export const BLOCK_LIMIT_SECONDS = 2;
-export const SHARED_LENGTH = 3;
+export const SHARED_LENGTH = 2;
 
 export interface ProbeThreadData {
   /** The port to listen on, or null to disable that server. If both ports are equal, one server handles both. */
@@ -13,6 +12,8 @@ export interface ProbeThreadData {
   /** The address to listen on, or null for all addresses. */
   readonly host: string | null;
   readonly shared: Int32Array;
+  /** See `LoopBlockLimit.shared`. */
+  readonly blockLimit: Int32Array;
 }
 
 export type ProbeReport =

@@ -13,6 +13,7 @@ import { envelope, testChannel, testPort, type TestChannel } from '../../support
 import { onCleanup, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
+import { LoopBlockLimit } from '../../../src/util/system/loop-block-limit.ts';
 
 const keys = new BrokerKeys();
 const server = useRedis();
@@ -139,7 +140,7 @@ test('if the lease thread throws, its error is logged and the main thread renews
     nodename: 'celery@test',
     leaseSeconds: 60,
     visibilityTimeoutSeconds: 3600,
-    loopBlockLimitSeconds: 60,
+    loopBlockLimit: new LoopBlockLimit({ defaultSeconds: 60 }),
     // The thread throws when it opens a connection to no server.
     connection: { target: { ...parseRedisTarget(url), servers: [] as never }, options: {} },
     onRejoined: ignore,

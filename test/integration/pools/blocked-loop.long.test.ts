@@ -5,15 +5,19 @@
 import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
+import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { startWorker } from '../../support/processes.ts';
+import { freePort } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'pools.mjs');
 
 const server = useRedis();
+const leaseEnd = async (redis: RedisPort): Promise<number> =>
+  Number(((await redis.command('ZRANGE', 'celeriac:members', 0, -1, 'WITHSCORES')) as string[])[1]);
 
 test('a worker answers ping and sends heartbeats while a task blocks its event loop', async () => {
   const url = server.freshDb();
@@ -55,6 +59,24 @@ test('a worker exits when its event loop is blocked beyond the limit, even if it
   expect(await worker.ended).not.toBe(0);
 });
 
+test('a task may block the event loop within its own time limit, which counts only while it runs', async () => {
+  const [url, port, gate] = [server.freshDb(), await freePort(), closedGate()];
+  const settings = { broker_transport_options: { visibility_timeout: 1 } };
+  const worker = await startWorker({ broker: url }, { app: APP, args: ['--health-port', String(port)], settings });
+  const client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
+  const redis = testPort(url);
+  const result = await client.sendTask('pools.compute_gated', { args: [gate.path], timeLimit: 300 });
+  await until('it to compute', () => gate.hasBegun());
+  const first = await leaseEnd(redis);
+  await until('renewals beyond the default limit', async () => (await leaseEnd(redis)) > first + 3);
+  expect((await fetch(`http://127.0.0.1:${port}/livez`)).status).toBe(200);
+  gate.open();
+  expect(await result.get({ timeout: 60 })).toBe('done');
+  await client.sendTask('pools.compute_endless');
+  expect(await worker.ended).not.toBe(0);
+  expect(worker.output()).toContain('over its limit of 1 s');
+});
+
 /** Makes thread creation fail, as a thread limit or Node's permission model does. */
 const REFUSE_THREADS = `
   import threads from 'node:worker_threads';
@@ -72,10 +94,8 @@ test('a worker that cannot start a thread still renews its lease, and logs the p
   const gate = closedGate();
   const result = await client.sendTask('pools.gated', { args: [gate.path] });
   await until('it to run', () => gate.hasBegun());
-  const leaseEnd = async (): Promise<number> =>
-    Number(((await redis.command('ZRANGE', 'celeriac:members', 0, -1, 'WITHSCORES')) as string[])[1]);
-  const first = await leaseEnd();
-  await until('a lease that lasts longer', async () => (await leaseEnd()) > first + 2);
+  const first = await leaseEnd(redis);
+  await until('a lease that lasts longer', async () => (await leaseEnd(redis)) > first + 2);
   gate.open();
   expect(await result.get({ timeout: 60 })).toBe('done');
   expect(worker.output().match(/no more threads/gu)).toHaveLength(1);
