@@ -118,6 +118,8 @@ export interface LostOutcome {
   readonly exitCode: number | null;
   /** The name of the signal that killed the process, such as SIGKILL, or null if it exited by itself. */
   readonly signal: string | null;
+  /** Set if the process has outlived `signal`, and the run has then failed with this error. */
+  readonly failure?: ErrorIdentity;
   /** Number of tasks that were running in the process or thread when it died. */
   readonly suspects: number;
   /** Set by `lostForGood`. It is the text of the error. */

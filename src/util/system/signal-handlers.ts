@@ -32,6 +32,7 @@ const replaced = new WeakMap<Listener, Listener>();
 const received = new Set<NodeJS.Signals>();
 let deferredSignals: readonly NodeJS.Signals[] = [];
 let onDeferred: (signal: NodeJS.Signals) => void = () => undefined;
+let onChange: () => void = () => undefined;
 let isUpdateScheduled = false;
 let running: Promise<void> | undefined;
 
@@ -54,12 +55,23 @@ export function onSignal(signal: NodeJS.Signals, handle: () => void): () => void
  * `runDeferredHandlers` is called.
  *
  * @param report - called once for each signal that arrives and has such handlers.
+ * @param changed - called after listeners of these signals were added or removed.
  */
-export function deferSignalHandlers(signals: readonly NodeJS.Signals[], report: typeof onDeferred): void {
+export function deferSignalHandlers(
+  signals: readonly NodeJS.Signals[],
+  report: typeof onDeferred,
+  changed = onChange,
+): void {
   if (deferredSignals.length === 0) emitter.on('newListener', scheduleUpdate).on('removeListener', scheduleUpdate);
   deferredSignals = signals;
   onDeferred = report;
+  onChange = changed;
   for (const signal of signals) scheduleUpdate(signal);
+}
+
+/** Returns true if the app has a postponed handler for the signal. */
+export function hasDeferredHandlers(signal: NodeJS.Signals): boolean {
+  return listenersOf(signal).some((listener) => replaced.has(listener));
 }
 
 /**
@@ -142,6 +154,7 @@ function scheduleUpdate(event: unknown): void {
   queueMicrotask(() => {
     for (const signal of deferredSignals) update(signal);
     isUpdateScheduled = false;
+    onChange();
   });
 }
 

@@ -9,6 +9,7 @@ import type { Request } from '../request/request.ts';
 import { emitFailure } from '../reporting/worker-signals.ts';
 import { endFailed, storeFinalFailure } from './end-failed.ts';
 import { endHold } from './end-hold.ts';
+import { toWire } from './failure-value.ts';
 import { crashesAfter, exceedsCrashLimit, poisonError } from './poison.ts';
 import type { SettlementPorts } from './ports.ts';
 import { reportRetry, sendNext } from './retry.ts';
@@ -81,6 +82,12 @@ async function retryLost(request: Request, exception: WireException, ports: Sett
 }
 
 export function workerLost(outcome: LostOutcome): PythonError {
-  const text = outcome.reason ?? `Worker exited prematurely: ${exitStatus(outcome)} Job: ${outcome.pid}.`;
+  const text = outcome.reason ?? lossText(outcome);
   return new PythonError('WorkerLostError', [text], { module: 'billiard.exceptions' });
+}
+
+function lossText(outcome: LostOutcome): string {
+  const { failure, pid } = outcome;
+  if (failure === undefined) return `Worker exited prematurely: ${exitStatus(outcome)} Job: ${pid}.`;
+  return `The task failed after its process ${pid} got ${exitStatus(outcome)}: ${exceptionRepr(toWire(failure))}`;
 }

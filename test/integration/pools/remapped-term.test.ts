@@ -1,13 +1,15 @@
 /** A platform that sends TERM to every process of a prefork worker, with and without REMAP_SIGTERM. */
 import { expect, test } from '@jest/globals';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { useRedis } from '../../support/fixture.ts';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { startWorker } from '../../support/processes.ts';
 import { openShop, resultOf } from '../../support/shop.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'pools.mjs');
+const PROGRAMS_APP = join(APP, '..', 'terminated.mjs');
 const REMAPPED = { REMAP_SIGTERM: 'SIGQUIT' };
 const server = useRedis();
 
@@ -31,7 +33,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-test('with the variable, a pool process ignores TERM, and its task ends within the soft shutdown', async () => {
+test('with the variable, a pool process outlives TERM, and its task ends within the soft shutdown', async () => {
   const env = { ...REMAPPED, CELERY_WORKER_SOFT_SHUTDOWN_TIMEOUT: '600' };
   const { worker, gate, pid, result } = await running('pools.gated', env);
   process.kill(pid, 'SIGTERM');
@@ -42,10 +44,32 @@ test('with the variable, a pool process ignores TERM, and its task ends within t
   expect(await result.state()).toBe('SUCCESS');
 });
 
-test('without the variable, TERM ends a pool process', async () => {
-  const { pid, result } = await running('pools.gated', {});
+test('without the variable, a pool process logs TERM, finishes its task and is replaced', async () => {
+  const { app, worker, gate, pid, result } = await running('pools.gated', {});
   process.kill(pid, 'SIGTERM');
-  await expect(result.get({ timeout: 60 })).rejects.toThrow('SIGTERM');
+  await until('the log', () => worker.output().includes(`pid:${pid} is replaced: it received SIGTERM`));
+  gate.open();
+  expect(await result.get({ timeout: 60 })).toBe('done');
+  await until('its process to end', () => !isAlive(pid));
+  expect(await resultOf(app.sendTask('pools.where'))).not.toContain(pid);
+});
+
+test('a run that fails after TERM has killed its program counts as lost', async () => {
+  const [broker, folder] = [server.freshDb(), tempFolder()];
+  const { app } = openShop(broker);
+  await startWorker({ broker }, { app: PROGRAMS_APP, args: ['-P', 'prefork', '-c', '2', '--without-mingle'] });
+  const outcomeOf = async (task: string): Promise<unknown> => {
+    const notes = join(folder, task);
+    writeFileSync(notes, '');
+    const result = await app.sendTask(`program.${task}`, { args: [notes] });
+    await until(`the program of ${task}`, () => readFileSync(notes, 'utf8').endsWith('\n'));
+    process.kill(-Number(readFileSync(notes, 'utf8')), 'SIGTERM');
+    return result.get({ timeout: 60 }).then(() => result.state(), String);
+  };
+  expect(await Promise.all(['plain', 'requeued', 'retried', 'job', 'list'].map(outcomeOf))).toEqual([
+    expect.stringMatching(/WorkerLostError.*got signal 15 \(SIGTERM\).*Command failed/su),
+    ...Array<string>(4).fill('SUCCESS'),
+  ]);
 });
 
 test.each(['pools.gated', 'pools.compute_gated'])(

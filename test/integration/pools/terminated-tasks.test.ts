@@ -90,7 +90,6 @@ describe.each([
     expect(await app.broker.command('LLEN', id)).toBe(0);
     if (task.startsWith('cancel')) expect((await jobs.getJob(id)).status).toBe('cancelled');
     if (task.includes('feeds')) expect(notes()).toEqual([]);
-    if (remap === '') return;
     // A process that outlives TERM has two more seconds, in which a handler can see its program end.
     const mayGoOn = handler === 'stays' && task.endsWith('awaits');
     const fixedNotes = notes().filter((note) => !(mayGoOn && note === 'went on'));
@@ -100,10 +99,23 @@ describe.each([
   });
 });
 
-test('with REMAP_SIGTERM, a program that ignores TERM is killed, even if the worker shuts down first', async () => {
-  const { worker, runs } = await stopAll(['terminate.stubborn'], { REMAP_SIGTERM: 'SIGQUIT' });
+test('a program that ignores TERM is killed, even if the worker shuts down first', async () => {
+  const { worker, runs } = await stopAll(['terminate.stubborn'], {});
   expect(await worker.stop()).toBe(0);
   await until('the program to end', () => !isRunning((runs[0] as Run).pid));
+});
+
+test("in the pool threads, the hard limit stops a program through the task's signal, before its input ends", async () => {
+  const [broker, notes] = [server.freshDb(), join(tempFolder(), 'notes')];
+  const { app } = openShop(broker);
+  await startWorker({ broker }, { app: APP, args: ['-P', 'threads', '-c', '1', '--without-mingle'] });
+  writeFileSync(notes, '');
+  const result = await app.sendTask('feeds.until_aborted', { args: [notes] });
+  await until('the program', () => linesOf(notes).length > 0);
+  await app.control.timeLimit('feeds.until_aborted', { hard: 0.001 });
+  await expect(result.get({ timeout: 60 })).rejects.toMatchObject({ excType: 'TimeLimitExceeded' });
+  await until('the program to end', () => !isRunning(String(linesOf(notes)[0])));
+  expect(linesOf(notes).slice(1)).toEqual([]);
 });
 
 /** The handlers that leave an error uncaught at an abort, and that error. */

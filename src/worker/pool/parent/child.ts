@@ -46,6 +46,8 @@ export interface ChildOptions {
 const EXIT_TIMEOUT_MS = 7000;
 /** A child that does not reply to a ping within this time is considered to have a blocked event loop. */
 const PING_TIMEOUT_MS = 1000;
+/** How long a thread may take to abort the signal of a task at its hard limit. A blocked one is ended that much later. */
+const ABORT_TIMEOUT_MS = 250;
 /** How long a child may take to exit after a catchable signal, before it gets SIGKILL. */
 const SIGNAL_GRACE_MS = 2000;
 /**
@@ -80,6 +82,8 @@ export class Child {
   failure: string | undefined;
   /** True if the pool asked the child to exit, so its exit is not an error. */
   isExitExpected = false;
+  /** True if the process has received SIGTERM from outside, which may have killed its tasks' programs too. */
+  hasReceivedTerm = false;
   readonly #options: ChildOptions;
   readonly #link: ChildLink;
   /** Sequence numbers of the runs that occupy a slot in this child. */
@@ -87,6 +91,10 @@ export class Child {
   #stopSignal: NodeJS.Signals | undefined;
   #cancelTimer: () => void;
   #cancelPongTimer: (() => void) | undefined;
+  /** When the oldest unanswered ping was sent. */
+  #pingedAt: number | undefined;
+  #diesAtPong = false;
+  #handlesTerm = false;
 
   constructor(options: ChildOptions) {
     this.#options = options;
@@ -165,11 +173,36 @@ export class Child {
   }
 
   /**
+   * Kills the child for a terminate whose grace has ended. A process catches SIGTERM, and a blocked one would work on
+   * until the SIGKILL. So it gets more time only if the app has a handler, and `ping` has not shown it to be blocked.
+   */
+  terminate(signal: NodeJS.Signals): void {
+    const isBlocked = this.#options.clock.now() - (this.#pingedAt ?? Infinity) >= PING_TIMEOUT_MS;
+    this.kill(signal);
+    if (signal === 'SIGTERM' && (isBlocked || !this.#handlesTerm)) this.kill('SIGKILL');
+  }
+
+  /** Kills the child as soon as it has handled the frames that were sent so far, or turns out to be blocked. */
+  killAfterFrames(): void {
+    if (this.state === 'dying' || this.state === 'gone') return;
+    this.state = 'dying';
+    this.#diesAtPong = true;
+    this.#cancelTimer();
+    this.#cancelTimer = afterUnlessStalled(this.#options.clock, ABORT_TIMEOUT_MS, () => this.kill('SIGKILL'));
+    this.ping();
+  }
+
+  /**
    * Pings the child and kills it if it does not reply in time, which means that its event loop is blocked. Otherwise
    * its tasks keep running.
    */
   killIfBlocked(): void {
     this.#cancelPongTimer ??= afterUnlessStalled(this.#options.clock, PING_TIMEOUT_MS, () => this.kill('SIGKILL'));
+    this.ping();
+  }
+
+  ping(): void {
+    this.#pingedAt ??= this.#options.clock.now();
     this.send({ kind: FRAME.ping, seq: 0, head: '', body: '' });
   }
 
@@ -196,6 +229,11 @@ export class Child {
       case FRAME.pong:
         this.#cancelPongTimer?.();
         this.#cancelPongTimer = undefined;
+        this.#pingedAt = undefined;
+        if (this.#diesAtPong) this.kill('SIGKILL');
+        return;
+      case FRAME.handlesTerm:
+        this.#handlesTerm = frame.body !== '';
         return;
       default:
         this.#options.onFrame(this, frame);

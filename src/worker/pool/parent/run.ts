@@ -1,5 +1,5 @@
 /** The state of one task run in the prefork or threads pool, and the outcomes that are reported if its child dies. */
-import type { Outcome } from '../../../tasks/outcome/outcome.ts';
+import type { FailureOutcome, Outcome } from '../../../tasks/outcome/outcome.ts';
 import { deferred, type Deferred } from '../../../util/async/deferred.ts';
 import type { HookFailure } from '../../../tasks/hooks.ts';
 import type { Request } from '../../request/request.ts';
@@ -57,6 +57,14 @@ export function newRun(request: Request, seq: number): Run {
 
 export function lost({ pid }: Child, { exitCode, signal }: ChildExit, suspects: number): Outcome {
   return { kind: 'lost', pid, exitCode, signal, suspects };
+}
+
+/**
+ * Builds the outcome for a run that has failed after its process got SIGTERM. The signal may have killed the task's
+ * program, which is not the task's fault, so the options for a lost process decide whether it runs again.
+ */
+export function lostToTerm({ pid, busy }: Child, { exception }: FailureOutcome): Outcome {
+  return { kind: 'lost', pid, exitCode: null, signal: 'SIGTERM', suspects: busy, failure: exception };
 }
 
 /** Builds the outcome for a task that exceeded its memory limit: a failure with Python's MemoryError. */

@@ -184,7 +184,9 @@ export class Supervisor {
 
   #maintain(): void {
     if (this.#isStopping) return;
-    let missing = this.#size - this.#current('member').length;
+    // SIGTERM usually means that the worker stops too. Replacing every busy process at once would double its memory.
+    const finishing = this.members.filter(({ hasReceivedTerm }) => hasReceivedTerm).length;
+    let missing = this.#size - this.#current('member').length - finishing;
     for (const spare of this.#current('spare')) {
       if (missing <= 0) break;
       spare.role = 'member';

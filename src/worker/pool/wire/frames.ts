@@ -35,8 +35,8 @@ export const FRAME = {
   /** Changes a run's soft time limit. The head is the new limit in seconds from the run's start, or null. */
   soft: 9,
   /**
-   * Sent together with an OS signal that terminates the child's task. The child normally postpones the app's signal
-   * handlers until its tasks have finished; after this frame, it lets them run at once.
+   * Terminates the child's task with the OS signal in the head. The child normally postpones the app's signal handlers
+   * until its tasks have finished; after this frame, it lets them run at once. It sends SIGTERM to its group itself.
    */
   terminate: 10,
   /** Notifies the child that the worker has begun to stop, and waits for its runs. */
@@ -63,7 +63,7 @@ export const FRAME = {
   call: 20,
   /** A log line. The head is `[level, message, isTask]`, and the body has the log fields. */
   log: 21,
-  /** Asks the pool to replace this child. The body is the reason. */
+  /** Asks the pool to replace this child. The head is the signal that has caused this, if any. The body is the reason. */
   retire: 22,
   pong: 23,
   /** Reports that a run's handler is about to start. `seq` identifies the run. Counterpart: billiard's ACK. */
@@ -72,6 +72,8 @@ export const FRAME = {
   outOfMemory: 25,
   /** Replies to `windDown`. */
   woundDown: 26,
+  /** Reports that the app has added its first SIGTERM handler (the body is `1`), or removed its last one. */
+  handlesTerm: 27,
 } as const;
 
 export interface Frame {

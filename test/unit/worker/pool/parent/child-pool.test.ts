@@ -1,5 +1,6 @@
 /** The pool with fake children: how runs are assigned, and how they end if their child exits at a bad moment. */
 import { expect, test } from '@jest/globals';
+import { TaskRevokedError } from '../../../../../src/errors.ts';
 import type { Outcome } from '../../../../../src/tasks/outcome/outcome.ts';
 import { ChildPool, type ChildPoolOptions } from '../../../../../src/worker/pool/parent/child-pool.ts';
 import { FRAME } from '../../../../../src/worker/pool/wire/frames.ts';
@@ -111,6 +112,7 @@ test('a child that ignores SIGTERM is killed, and its slot is restored', async (
   const { request, ended } = run();
   const [child] = made as [FakeChild];
   child.isDeaf = true;
+  child.say(FRAME.handlesTerm, '1');
   expect(pool.terminate(request, 'SIGTERM')).toBe(true);
   clock.advance(1999);
   expect(child.signals).toEqual(['SIGTERM']);
@@ -119,6 +121,49 @@ test('a child that ignores SIGTERM is killed, and its slot is restored', async (
   expect(await ended).toEqual({ kind: 'revoked', reason: 'terminated', signum: 15 });
   ready(made[1]);
   expect(pool.capacity).toBe(1);
+});
+
+test.each([
+  ['has no handler', false, true, ['SIGTERM', 'SIGKILL']],
+  ['has a handler, but is blocked', true, false, ['SIGTERM', 'SIGKILL']],
+  ['has a handler that can run', true, true, ['SIGTERM']],
+])("when a terminate's grace ends, a process that %s gets its signals", async (_, hasHandler, replies, signals) => {
+  const { pool, made, clock, run } = await started();
+  const { request } = run();
+  const [child] = made as [FakeChild];
+  child.isDeaf = true;
+  if (hasHandler) child.say(FRAME.handlesTerm, '1');
+  request.signum = 15;
+  pool.abort(request, new TaskRevokedError('terminated'));
+  if (replies) child.say(FRAME.pong);
+  clock.advance(2000);
+  pool.terminate(request, 'SIGTERM');
+  expect(child.signals).toEqual(signals);
+});
+
+test.each<[string, (rig: Rig, child: FakeChild) => void]>([
+  ['has aborted the signal', (_, child) => child.say(FRAME.pong)],
+  ['is blocked', ({ clock }) => clock.advance(250)],
+])('at the hard limit, a thread is ended once it %s', async (_, then) => {
+  const rig = await started({ name: 'threads' });
+  const { ended } = rig.run({ timeLimit: 1 });
+  const [child] = rig.made as [FakeChild];
+  rig.clock.advance(1000);
+  expect([child.sent.slice(-2), child.signals]).toEqual([[FRAME.abort, FRAME.ping], []]);
+  then(rig, child);
+  expect(child.signals).toEqual(['SIGKILL']);
+  expect(await ended).toEqual({ kind: 'timeout', limitSeconds: 1 });
+});
+
+test('a busy process that has got SIGTERM is replaced only when it has finished', async () => {
+  const { made, run } = await started({ spares: 0 });
+  const { ended } = run();
+  const [child] = made as [FakeChild];
+  child.say(FRAME.retire, 'it received SIGTERM', 0, 'SIGTERM');
+  expect(made).toHaveLength(1);
+  child.returns(child.runs[0]);
+  expect(await ended).toMatchObject({ kind: 'success' });
+  expect(made).toHaveLength(2);
 });
 
 test.each<[string, (rig: Rig, child: FakeChild) => void]>([
