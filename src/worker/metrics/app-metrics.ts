@@ -3,6 +3,7 @@
  * same name, the worker's is used. A metric that throws or times out is omitted without affecting the others.
  */
 import {
+  openMetricsContentType,
   prometheusContentType,
   register as ownDefault,
   type Metric,
@@ -22,7 +23,7 @@ const TIMEOUT_MS = 1000;
 export async function appMetricsText(own: Registry): Promise<string> {
   const register = await appRegistry();
   if (register === undefined) return '';
-  const isOpenMetrics = String(register.contentType).includes('openmetrics');
+  const isOpenMetrics = (register.contentType as string) === openMetricsContentType;
   const metrics = register.getMetricsAsArray().filter(({ name }) => own.getSingleMetric(name) === undefined);
   const timeoutController = new AbortController();
   const timeout = sleep(TIMEOUT_MS, timeoutController.signal).then(() => '');

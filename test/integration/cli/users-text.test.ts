@@ -62,12 +62,11 @@ test('the banner, inspect, doctor and graph escape control characters in names',
   await app.sendTask('pay', { queue: NAME });
   writeFileSync(join(folder, 'canvas.json'), JSON.stringify({ task: NAME, args: [], kwargs: {}, options: {} }));
   const printed = await Promise.all([
-    worker.output(),
     output('inspect', 'registered', '-d', 'one@test', '-t', '60'),
     output('doctor'),
     output('graph', 'canvas', join(folder, 'canvas.json')),
   ]);
-  for (const text of printed) {
+  for (const text of [worker.output(), ...printed]) {
     expect(text).toContain(ESCAPED);
     expect(text).not.toMatch(/^\s*two/mu);
   }
