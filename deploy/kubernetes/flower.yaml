@@ -32,7 +32,7 @@ spec:
             - name: CELERY_RESULT_BACKEND
               valueFrom: { secretKeyRef: { name: celeriac, key: CELERY_RESULT_BACKEND } }
             - name: FLOWER_BASIC_AUTH
-              valueFrom: { secretKeyRef: { name: celeriac, key: FLOWER_BASIC_AUTH } }
+              valueFrom: { secretKeyRef: { name: flower, key: FLOWER_BASIC_AUTH } }
           ports:
             - { name: http, containerPort: 5555 }
           livenessProbe:

@@ -27,10 +27,12 @@ spec:
           envFrom:
             - configMapRef: { name: celeriac }
             - secretRef: { name: celeriac }
+            - secretRef: { name: manager }
           ports:
             - { name: http, containerPort: 8000 }
           livenessProbe:
-            httpGet: { path: /openapi.json, port: http }
+            # The console's page has no rate limit, and needs no Redis.
+            httpGet: { path: /, port: http }
             timeoutSeconds: 5
           readinessProbe:
             httpGet: { path: /api/v1/health-check/redis, port: http }

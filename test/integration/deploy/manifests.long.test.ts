@@ -28,6 +28,7 @@ interface Container {
   readonly image: string;
   readonly command?: readonly string[];
   readonly args: readonly string[];
+  readonly envFrom?: readonly { readonly secretRef?: { readonly name: string } }[];
   readonly ports?: readonly { readonly name: string; readonly containerPort: number }[];
   readonly livenessProbe?: Probe;
   readonly readinessProbe?: Probe;
@@ -106,6 +107,18 @@ for manifest in json.loads(sys.argv[2]):
     }
   });
 
+  test.each([
+    ['worker', []],
+    ['beat', []],
+    ['manager', ['CELERIAC_MANAGER_API_KEYS']],
+  ])('besides the login of Redis, the %s gets the secrets %j', (name, own) => {
+    const sources = named('Deployment', name).spec?.template?.spec.containers[0].envFrom ?? [];
+    const variables = sources.flatMap(({ secretRef }) =>
+      Object.keys((secretRef && named('Secret', secretRef.name).stringData) ?? {}),
+    );
+    expect(variables).toEqual(['REDIS_PASSWORD', 'CELERY_BROKER_URL', 'CELERY_RESULT_BACKEND', ...own]);
+  });
+
   test("the worker's termination grace period is longer than its soft shutdown timeout", () => {
     const softLimit = Number(named('ConfigMap', 'celeriac').data?.['CELERY_WORKER_SOFT_SHUTDOWN_TIMEOUT']);
     expect(named('Deployment', 'worker').spec?.template?.spec.terminationGracePeriodSeconds).toBeGreaterThan(softLimit);
@@ -131,13 +144,13 @@ for manifest in json.loads(sys.argv[2]):
         env: { PATH: process.env['PATH'], [variable]: value },
         encoding: 'utf8',
       });
-    const example = named('Secret', 'celeriac').stringData?.[key];
+    const example = named('Secret', name === 'redis' ? 'celeriac' : name).stringData?.[key];
     expect(start(example)).toMatchObject({ stdout: '', stderr: expect.stringContaining('secret.yaml') });
     expect(start('filled')).toMatchObject({ status: 0, stdout: 'started\n' });
   });
 
   describe('container commands', () => {
-    const exampleKeys = named('Secret', 'celeriac').stringData?.['CELERIAC_MANAGER_API_KEYS'] ?? '';
+    const exampleKeys = named('Secret', 'manager').stringData?.['CELERIAC_MANAGER_API_KEYS'] ?? '';
     const server = useRedis();
     let url: string;
     const project = tempFolder();
