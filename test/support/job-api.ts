@@ -64,6 +64,7 @@ export async function startJobApi(
     resultBackend: url,
     celeriacManagerApiKeys: API_KEYS,
     celeriacManagerJwtSecret: SECRET,
+    celeriacManagerUserTasks: ['*'],
     ...settings,
   });
   autoClose(app);

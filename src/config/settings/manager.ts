@@ -9,7 +9,11 @@ export const MANAGER = {
     EMPTY_DICT,
     'API keys of the job manager, by name: `{ name: { key, role, user } }`. Instead of `key` you can give `sha256`, its digest in hex. `role` is "admin", "viewer" or "user" (default), `user` is the name by default.',
   ),
-  celeriac_manager_jwt_secret: row(nullable(text), null, 'Secret for verifying JSON Web Tokens (HS256, 384, 512).'),
+  celeriac_manager_jwt_secret: row(
+    nullable(text),
+    null,
+    'Secret for verifying JSON Web Tokens (HS256, 384, 512), of 32 bytes or more.',
+  ),
   celeriac_manager_jwks_url: row(
     nullable(text),
     null,
@@ -59,4 +63,9 @@ export const MANAGER = {
     'Respond with 400 instead of 409 if the status of a job does not allow a request, for clients that expect 400.',
   ),
   celeriac_manager_tasks: row(strings, ['*'], 'Tasks that can run as jobs over HTTP: names, or patterns with *.'),
+  celeriac_manager_user_tasks: row(
+    strings,
+    [],
+    'Tasks of which the role `user` may create jobs: names, or patterns with *. They must also match `celeriac_manager_tasks`.',
+  ),
 } as const;

@@ -27,7 +27,6 @@ import { OPERATIONS } from './operations/operations.ts';
 import { notAllowed, operationRoutes } from './operations/routes.ts';
 import { workersWithoutEvents } from './operations/workers.ts';
 import { pageRoutes } from './page.ts';
-import { taskRule } from './principal.ts';
 import { problem, problemHandler, sendProblem } from './problem.ts';
 import { RedisHealth } from './redis-health.ts';
 import { JobStreams } from './stream.ts';
@@ -68,8 +67,8 @@ export async function createApi(
 ): Promise<Api> {
   servingManagers.add(manager);
   const { config, logger } = manager.app;
-  const authenticator = new Authenticator(config);
-  authenticator.logAudienceWarning(logger);
+  const authenticator = new Authenticator(config, logger);
+  authenticator.logAudienceWarning();
   const { broker } = manager.app;
   // Job data is kept in the result backend's Redis.
   const hasJobs = (await manager.app.backend()).redis !== null;
@@ -90,7 +89,6 @@ export async function createApi(
     redisHealth: new RedisHealth([redis, broker]),
     sockets: new JobSockets(manager),
     streams: new JobStreams(manager),
-    mayRun: taskRule(config.celeriacManagerTasks),
     examine: coalesce(examine),
   };
   const app = express();
@@ -114,7 +112,7 @@ export async function createApi(
   });
   if (config.celeriacManagerCorsOrigins.length > 0) app.use(allowOrigins(config.celeriacManagerCorsOrigins));
   if (authenticator.isOpen) app.use(loopbackOnly);
-  const { perCaller, perAddress } = createRateLimiters(config.celeriacManagerRateLimit);
+  const { perCaller, pageViews, failedLogins } = createRateLimiters(config.celeriacManagerRateLimit);
   const document = openApiDocument();
   const publicRouter = Router();
   const health = operationRoutes(context, PUBLIC_OPERATIONS);
@@ -123,7 +121,7 @@ export async function createApi(
   publicRouter.use('/', health).use('/api/v1', health);
   // The documentation pages need no login, so rate-limit them by IP address. The limiter is on this router, not on the
   // app, so that authenticated API requests are limited only per user, even if many users share an address.
-  publicRouter.use(perAddress);
+  publicRouter.use(pageViews);
   for (const base of ['/', '/api/v1']) {
     publicRouter.use(base, pageRoutes(base === '/' ? '.' : '../..'));
     publicRouter
@@ -153,7 +151,7 @@ export async function createApi(
       // Authentication failed, so count the request against its IP address, which slows down guessing of keys. Requests
       // with valid credentials never reach this limiter, so a guessing client cannot lock out users at the same
       // address.
-      perAddress(request, response, () => next(error));
+      failedLogins(request, response, () => next(error));
       return;
     }
     next();

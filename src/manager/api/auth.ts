@@ -9,6 +9,9 @@ import { createRemoteJWKSet, errors, jwtVerify, type JWTPayload, type JWTVerifyG
 import type { Config } from '../../config/config.ts';
 import { ConfigError, UnauthenticatedError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
+import { OutageLog } from '../../util/async/outage-log.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
+import { maskUrl } from '../../util/values/masked-url.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { Principal, Role } from './principal.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
@@ -34,8 +37,12 @@ const CLOCK_TOLERANCE_SECONDS = 30;
  * rotated keys are picked up.
  */
 const JWKS_COOLDOWN_MS = 2000;
-/** Minimum length of an API key or JWT secret. Shorter ones are too easy to guess. */
+/** Minimum length of an API key. Shorter ones are too easy to guess. */
 const MIN_KEY_LENGTH = 16;
+/** Minimum size of a JWT secret (RFC 7518, 3.2). Any token lets its holder test guesses of the secret offline. */
+const MIN_SECRET_BYTES = 32;
+/** The claims in which Flask-JWT-Extended, Simple JWT and Keycloak mark a refresh token, which has the same signature. */
+const TYPE_CLAIMS = ['type', 'token_type', 'typ'];
 const AUDIENCE_SETTING = 'celeriac_manager_jwt_audience';
 
 interface ApiKey {
@@ -49,18 +56,22 @@ export class Authenticator {
   readonly #secret: Uint8Array | null;
   readonly #keySet: JWTVerifyGetKey | null;
   readonly #isOpen: boolean;
+  readonly #logger: Logger;
 
   /** @throws ConfigError if no authentication method is configured, or if a configured key is invalid. */
-  constructor(config: Config) {
+  constructor(config: Config, logger: Logger) {
     this.#config = config;
+    this.#logger = logger;
     this.#keys = Object.entries(config.celeriacManagerApiKeys).map(([name, key]) => readKey(name, key));
     const secret = config.celeriacManagerJwtSecret;
-    if (secret !== null && secret.length < MIN_KEY_LENGTH) {
-      throw new ConfigError(`celeriac_manager_jwt_secret must have ${MIN_KEY_LENGTH} characters or more`);
+    if (secret !== null && Buffer.byteLength(secret) < MIN_SECRET_BYTES) {
+      throw new ConfigError(
+        `celeriac_manager_jwt_secret must have ${MIN_SECRET_BYTES} bytes or more (RFC 7518): "openssl rand -hex 32" makes one`,
+      );
     }
     this.#secret = secret === null ? null : new TextEncoder().encode(secret);
     const url = config.celeriacManagerJwksUrl;
-    this.#keySet = url === null ? null : createRemoteJWKSet(urlOf(url), { cooldownDuration: JWKS_COOLDOWN_MS });
+    this.#keySet = url === null ? null : remoteKeySet(urlOf(url), logger);
     this.#isOpen = config.celeriacManagerOpenAccess;
     if (this.#keys.length === 0 && this.#secret === null && this.#keySet === null && !this.#isOpen) {
       throw new ConfigError(
@@ -79,11 +90,11 @@ export class Authenticator {
    * Logs at startup that tokens with an `aud` claim will be rejected if no audience is configured. With a JWKS this is
    * a warning, because tokens from an identity provider almost always have that claim.
    */
-  logAudienceWarning(logger: Logger): void {
+  logAudienceWarning(): void {
     if (this.#config.celeriacManagerJwtAudience !== null) return;
     const line = `${AUDIENCE_SETTING} is not set, so tokens that name an audience ("aud") are refused. Set it to the audience of this manager's tokens`;
-    if (this.#keySet !== null) logger.warn(line);
-    else if (this.#secret !== null) logger.info(line);
+    if (this.#keySet !== null) this.#logger.warn(line);
+    else if (this.#secret !== null) this.#logger.info(line);
   }
 
   /**
@@ -117,7 +128,7 @@ export class Authenticator {
       ({ payload } = await jwtVerify(token, keyFor, {
         algorithms: [...(secret === null ? [] : SECRET_ALGORITHMS), ...(keySet === null ? [] : PUBLIC_ALGORITHMS)],
         clockTolerance: CLOCK_TOLERANCE_SECONDS,
-        requiredClaims: ['sub'],
+        requiredClaims: ['sub', 'exp'],
         ...(issuer === null ? {} : { issuer }),
       }));
     } catch (cause) {
@@ -132,6 +143,8 @@ export class Authenticator {
       throw invalidToken(`it names an audience ("aud"), and ${AUDIENCE_SETTING} is not set`);
     if (audience !== null && ![payload.aud].flat().includes(audience))
       throw invalidToken(`its audience ("aud") is not the one in ${AUDIENCE_SETTING}`);
+    if (TYPE_CLAIMS.some((claim) => textOrNull(payload[claim])?.toLowerCase() === 'refresh'))
+      throw invalidToken('it is a refresh token. Send an access token');
     return this.#principalOf(payload);
   }
 
@@ -152,6 +165,28 @@ export class Authenticator {
 
 function invalidToken(reason: string, cause?: unknown): UnauthenticatedError {
   return new UnauthenticatedError(`the token is not valid: ${reason}`, { cause });
+}
+
+/** Returns a lookup in the key set at this URL. It logs why the set cannot be fetched, which callers are not told. */
+function remoteKeySet(url: URL, logger: Logger): JWTVerifyGetKey {
+  const keySet = createRemoteJWKSet(url, { cooldownDuration: JWKS_COOLDOWN_MS });
+  const outage = new OutageLog(logger);
+  const shownUrl = maskUrl(url.href);
+  const name = `The key set (JWKS) at ${shownUrl}`;
+  return async (header, input) => {
+    try {
+      const key = await keySet(header, input);
+      // A cached key is no sign of a recovery. The cooldown begins with a successful fetch.
+      if (keySet.coolingDown) outage.recovered((seconds) => `${name} is available again after ${seconds} s`);
+      return key;
+    } catch (error) {
+      // `fetch` has its reason in the cause, which has only a code if several addresses have refused. It may quote the URL.
+      const cause = ((error as Error).cause ?? error) as NodeJS.ErrnoException;
+      const reason = (errorMessage(cause) || String(cause.code)).replaceAll(url.href, shownUrl);
+      if (isJwksUnavailable(error)) outage.failed(reason, `${name} cannot be fetched, so tokens get 503: ${reason}`);
+      throw error;
+    }
+  };
 }
 
 /**

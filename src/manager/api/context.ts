@@ -6,7 +6,7 @@ import type { Audit } from './audit.ts';
 import type { EventSenders } from './event-senders.ts';
 import type { Health } from './health.ts';
 import type { ApiMetrics } from './metrics.ts';
-import type { Principal, TaskRule } from './principal.ts';
+import type { Principal } from './principal.ts';
 import type { RedisHealth } from './redis-health.ts';
 import type { JobStreams } from './stream.ts';
 import type { System } from './system.ts';
@@ -30,7 +30,6 @@ export interface ApiContext {
   readonly redisHealth: RedisHealth;
   readonly sockets: JobSockets;
   readonly streams: JobStreams;
-  readonly mayRun: TaskRule;
   /** Runs the setup checks of `celeriac doctor`. It is injected because the manager must not import the CLI. */
   readonly examine: () => Promise<readonly Finding[]>;
 }

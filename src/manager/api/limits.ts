@@ -9,7 +9,9 @@ import { problem, sendProblem } from './problem.ts';
 export interface RateLimiters {
   /** Limits requests per user. All API keys and tokens of a user share one quota. */
   readonly perCaller: RequestHandler;
-  readonly perAddress: RequestHandler;
+  /** Limits the requests for the documentation per address. Failed logins must not use up the quota of a probe. */
+  readonly pageViews: RequestHandler;
+  readonly failedLogins: RequestHandler;
 }
 
 /**
@@ -17,8 +19,11 @@ export interface RateLimiters {
  * @param limit - maximum number of requests per minute, or 0 for no limit.
  */
 export function createRateLimiters(limit: number): RateLimiters {
-  if (limit === 0) return { perCaller: pass, perAddress: pass };
-  return { perCaller: limiter(limit, callerOf), perAddress: limiter(limit, addressOf) };
+  return {
+    perCaller: limiter(limit, callerOf),
+    pageViews: limiter(limit, addressOf),
+    failedLogins: limiter(limit, addressOf),
+  };
 }
 
 const pass: RequestHandler = (_request, _response, next) => next();
@@ -37,6 +42,7 @@ function addressOf({ ip }: Request): string {
 }
 
 function limiter(limit: number, keyGenerator: (request: Request) => string): RequestHandler {
+  if (limit === 0) return pass;
   return rateLimit({
     windowMs: 60_000,
     limit,

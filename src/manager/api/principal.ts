@@ -1,4 +1,5 @@
 /** The authenticated caller and the role-based permission checks. All authorization rules belong in this file. */
+import type { Config } from '../../config/config.ts';
 import { ForbiddenError } from '../../errors.ts';
 import { globToRegExp } from '../../util/values/glob.ts';
 import type { Job } from '../job.ts';
@@ -48,34 +49,37 @@ export function mustBeAdmin(principal: Principal, what: string): void {
   if (principal.role !== 'admin') throw new ForbiddenError(`${what} is for admins`);
 }
 
-/** Permission check that throws ForbiddenError if the caller may not create jobs for this task. */
-export type TaskRule = (principal: Principal, taskName: string) => void;
+/**
+ * Checks that the caller may send this task at all, as in a restart or a rerun.
+ * @throws ForbiddenError unless `celeriac_manager_tasks` allows it.
+ */
+export function assertMaySend(config: Config, principal: Principal, taskName: string): void {
+  if (taskName === SEND_TO_JOB) mustBeAdmin(principal, 'sending a value to a job');
+  if (!matchesAny(config.celeriacManagerTasks, taskName))
+    throw new ForbiddenError(`the task ${taskName} is not allowed by celeriac_manager_tasks`);
+}
 
 /**
- * Name prefix of Celery's built-in tasks, such as `celery.map`. They can run any task named in their arguments. For
- * non-admins, `*` in `celeriac_manager_tasks` therefore does not allow them; only a pattern with this prefix does.
+ * Name prefix of Celery's built-in tasks, such as `celery.map`. They can run any task named in their arguments. So `*` in
+ * `celeriac_manager_user_tasks` does not allow them; only a pattern with this prefix does.
  */
 const BUILT_IN_PREFIX = 'celery.';
 
 /**
- * Creates the permission check for task names.
- * @param names - glob patterns of the allowed tasks, from the setting `celeriac_manager_tasks`.
+ * Checks that the caller may create a job of this task, and so choose its arguments and read its result.
+ * @throws ForbiddenError unless the caller may send it, and is an admin or `celeriac_manager_user_tasks` allows it.
  */
-export function taskRule(names: readonly string[]): TaskRule {
-  const patterns = names.map((name) => ({
-    isOfBuiltIns: name.startsWith(BUILT_IN_PREFIX),
-    regExp: globToRegExp(name),
-  }));
-  return (principal, taskName) => {
-    if (taskName === SEND_TO_JOB) mustBeAdmin(principal, 'sending a value to a job');
-    const needsBuiltInPattern = principal.role !== 'admin' && taskName.startsWith(BUILT_IN_PREFIX);
-    if (
-      patterns.some(
-        ({ isOfBuiltIns: isBuiltInPattern, regExp }) =>
-          (isBuiltInPattern || !needsBuiltInPattern) && regExp.test(taskName),
-      )
-    )
-      return;
-    throw new ForbiddenError(`the task ${taskName} is not allowed by celeriac_manager_tasks`);
-  };
+export function assertMayCreate(config: Config, principal: Principal, taskName: string): void {
+  assertMaySend(config, principal, taskName);
+  const patterns = config.celeriacManagerUserTasks.filter(
+    (pattern) => pattern.startsWith(BUILT_IN_PREFIX) || !taskName.startsWith(BUILT_IN_PREFIX),
+  );
+  if (principal.role !== 'admin' && !matchesAny(patterns, taskName))
+    throw new ForbiddenError(
+      `the task ${taskName} is for admins, because celeriac_manager_user_tasks does not list it`,
+    );
+}
+
+function matchesAny(patterns: readonly string[], name: string): boolean {
+  return patterns.some((pattern) => globToRegExp(pattern).test(name));
 }

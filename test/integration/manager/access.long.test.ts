@@ -90,6 +90,7 @@ test('tokens are verified against the JWKS, and a rotation enables the new key a
   const forged = await new SignJWT({ role: 'admin' })
     .setProtectedHeader({ alg: 'HS256', kid: 'one' })
     .setSubject('eve')
+    .setExpirationTime('1h')
     .sign(new TextEncoder().encode(JSON.stringify(first.shown)));
   expect((await ask(server, '/jobs', { authorization: `Bearer ${forged}` })).status).toBe(401);
   shown = [second.shown];
@@ -98,8 +99,9 @@ test('tokens are verified against the JWKS, and a rotation enables the new key a
   expect((await ask(server, '/jobs', old)).status).toBe(401);
 });
 
-test('tokens get 503 while the JWKS is unavailable, and the response does not reveal its address', async () => {
+test('tokens get 503 while the JWKS is unavailable, and only the log reveals its address and the reason', async () => {
   shown = null;
+  lines.length = 0;
   const { port } = keySet.address() as AddressInfo;
   const server = await start({ celeriacManagerJwksUrl: `http://127.0.0.1:${port}/keys` });
   const key = await newKey('one');
@@ -108,8 +110,13 @@ test('tokens get 503 while the JWKS is unavailable, and the response does not re
   expect(status).toBe(503);
   expect(JSON.stringify(body)).not.toContain(String(port));
   expect((await ask(server, '/jobs', { 'x-api-key': ALICE })).status).toBe(200);
+  expect((await ask(server, '/jobs', headers)).status).toBe(503);
   shown = [key.shown];
   await until('it to be read', async () => (await ask(server, '/jobs', headers)).status === 200);
+  expect(lines.filter((line) => /^(?:error|info).*key set/iu.test(line))).toEqual([
+    expect.stringContaining(`127.0.0.1:${port}/keys cannot be fetched, so tokens get 503: Expected 200 OK`),
+    expect.stringContaining('is available again'),
+  ]);
 });
 
 test.each([
@@ -121,7 +128,7 @@ test.each([
   ['jobs', ['wiki', 'jobs'], 200],
 ])('with the audience %j, a token for %j gets %i', async (audience, aud, expected) => {
   const key = await newKey('one');
-  const secret = 'a secret that is long enough';
+  const secret = SECRET;
   shown = [key.shown];
   lines.length = 0;
   const server = await start({
@@ -136,6 +143,7 @@ test.each([
   ] as const) {
     const token = await new SignJWT({ sub: 'ann', ...(aud === undefined ? {} : { aud }) })
       .setProtectedHeader({ alg, kid: 'one' })
+      .setExpirationTime('1h')
       .sign(signer);
     const headers = { authorization: `Bearer ${token}` };
     await until('the key set to be read', async () => (await ask(server, '/jobs', headers)).status !== 503);
@@ -147,12 +155,34 @@ test.each([
   }
 });
 
+test.each<[object, number]>([
+  [{}, 200],
+  [{ type: 'access', token_type: 'sliding', typ: 'Bearer' }, 200],
+  [{ type: 'refresh' }, 401],
+  [{ token_type: 'refresh' }, 401],
+  [{ typ: 'Refresh' }, 401],
+  [{ exp: undefined }, 401],
+])('a token with the claims %j gets %i', async (claims, expected) => {
+  const server = await start({ celeriacManagerJwtSecret: SECRET });
+  const token = await new SignJWT({ sub: 'ann', exp: Date.now() / 1000 + 3600, ...claims })
+    .setProtectedHeader({ alg: 'HS256' })
+    .sign(new TextEncoder().encode(SECRET));
+  expect((await ask(server, '/me', { authorization: `Bearer ${token}` })).status).toBe(expected);
+});
+
+test('the secret of tokens needs 32 bytes', async () => {
+  await expect(start({ celeriacManagerJwtSecret: 'x'.repeat(31) })).rejects.toThrow('must have 32 bytes or more');
+  await expect(start({ celeriacManagerJwtSecret: 'é'.repeat(16) })).resolves.toBeDefined();
+});
+
 test('a user over the rate limit gets 429 with Retry-After, while other users and health checks are unaffected', async () => {
   const server = await start({ celeriacManagerRateLimit: 5 });
   const alice = { 'x-api-key': ALICE };
   for (let i = 0; i < 5; i += 1) expect((await ask(server, '/jobs', alice)).status).toBe(200);
   const { status, headers, body } = await ask(server, '/jobs', alice);
   expect([status, body['status']]).toEqual([429, 429]);
+  expect((await fetch(`${server.url}/openapi.json`)).status).toBe(200);
+  for (let i = 0; i < 7; i += 1) expect((await fetch(`${server.url}/`)).status).toBe(200);
   expect(headers.get('content-type')).toContain('application/problem+json');
   expect(Number(headers.get('retry-after'))).toBeGreaterThan(0);
   expect((await ask(server, '/jobs', { 'x-api-key': BOB })).status).toBe(200);
@@ -177,7 +207,7 @@ test("a user's API keys, tokens and WebSockets share one rate limit, and failed 
   expect((await ask(server, '/jobs', { 'x-api-key': BOB })).status).toBe(200);
 });
 
-test('wrong API keys are rate-limited by address, without locking out valid keys', async () => {
+test('wrong API keys are rate-limited by address, without locking out valid keys or probes', async () => {
   const server = await start({ celeriacManagerRateLimit: 5 });
   const statuses: number[] = [];
   for (let i = 0; i < 7; i += 1)

@@ -39,6 +39,7 @@ function makeApp(url: string): Celeriac {
       resultBackend: url,
       celeriacManagerApiKeys: KEYS,
       celeriacManagerJwtSecret: SECRET,
+      celeriacManagerUserTasks: ['*'],
       celeriacManagerMaxBodyBytes: 10_000,
     }),
   );
@@ -243,9 +244,10 @@ describe('the job API rejects', () => {
     const token = await new SignJWT({ role: 'admin' })
       .setProtectedHeader({ alg: 'HS256' })
       .setSubject('eve')
+      .setExpirationTime('1h')
       .sign(new TextEncoder().encode('another secret that is long enough'));
     expect((await ask('GET', '/jobs', undefined, { authorization: `Bearer ${token}` })).status).toBe(401);
-    const none = `${Buffer.from('{"alg":"none"}').toString('base64url')}.${Buffer.from('{"sub":"eve","role":"admin"}').toString('base64url')}.`;
+    const none = `${Buffer.from('{"alg":"none"}').toString('base64url')}.${Buffer.from('{"sub":"eve","role":"admin","exp":9999999999}').toString('base64url')}.`;
     expect((await ask('GET', '/jobs', undefined, { authorization: `Bearer ${none}` })).status).toBe(401);
   });
 });

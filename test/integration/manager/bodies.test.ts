@@ -1,5 +1,8 @@
 /** A job runs with exactly the values in the HTTP request body, or the request is rejected. */
 import { beforeAll, describe, expect, test } from '@jest/globals';
+import { once } from 'node:events';
+import { Agent, request, type IncomingMessage } from 'node:http';
+import { text as textOf } from 'node:stream/consumers';
 import { brotliCompressSync, constants, deflateSync, gzipSync } from 'node:zlib';
 import type { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
@@ -30,6 +33,31 @@ async function resultOf(id: string): Promise<unknown> {
   });
   return job['result'];
 }
+
+test('requests that offer HTTP/2 keep their bodies, their connection and their event stream', async () => {
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+  const offer = { connection: 'Upgrade, HTTP2-Settings', upgrade: 'h2c', 'http2-settings': 'AAMAAABk' };
+  const send = async (
+    method: string,
+    path: string,
+    ...chunks: string[]
+  ): Promise<[isReused: boolean, text: string]> => {
+    const headers = { ...alice, ...offer, 'content-type': 'application/json' };
+    const sent = request(`${api.server.url}/api/v1${path}`, { method, headers, agent });
+    for (const chunk of chunks.slice(0, -1)) sent.write(chunk);
+    const [response] = (await once(sent.end(chunks.at(-1)), 'response')) as [IncomingMessage];
+    return [sent.reusedSocket, await textOf(response)];
+  };
+  try {
+    const [, whole] = await send('POST', '/jobs', '{"task_name": "t.one", "args": [1]}');
+    const [isReused, chunked] = await send('POST', '/jobs', '{"task_name": "t.one", ', '"args": [2]}');
+    const ids = [whole, chunked].map((text) => (JSON.parse(text) as { job_id: string }).job_id);
+    expect([isReused, ...(await Promise.all(ids.map(resultOf)))]).toEqual([true, 1, 2]);
+    expect((await send('GET', `/jobs/${ids[0]}/events`))[1]).toContain('event: job');
+  } finally {
+    agent.destroy();
+  }
+});
 
 test('integers above 2^53 reach the task without losing precision', async () => {
   const body = '{"task_name": "t.types", "args": [9007199254740993, -123456789012345678901234567890, 1e3, 0.5]}';

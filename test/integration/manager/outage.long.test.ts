@@ -27,6 +27,7 @@ beforeAll(async () => {
       brokerUrl: proxy.url,
       resultBackend: proxy.url,
       celeriacManagerApiKeys: { alice: { key: KEY } },
+      celeriacManagerUserTasks: ['some.task'],
     }),
   );
   app.configure({ logger: keepingLogger(lines) });

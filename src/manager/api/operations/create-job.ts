@@ -13,7 +13,7 @@ import { locationOf, principalOf, type ApiContext } from '../context.ts';
 import type { JobDocument } from '../documents.ts';
 import type { Source } from '../to-document.ts';
 import { claimKey, findClaim, releaseKey, REPLAYED } from '../idempotency.ts';
-import type { Principal } from '../principal.ts';
+import { assertMayCreate, type Principal } from '../principal.ts';
 import { problemOf } from '../problem.ts';
 import { rejectReservedFields } from '../reserved.ts';
 import type { CreateJob } from '../schemas.ts';
@@ -55,7 +55,7 @@ export async function create(context: Call<RawBody>): Promise<JobReply> {
   if (principal.role !== 'admin' && body.queue !== undefined && !(await system.isQueue(body.queue))) {
     throw new ForbiddenError(`no worker consumes the queue ${body.queue}`);
   }
-  maySend(body.task_name);
+  assertMayCreate(context.app.config, principal, body.task_name);
   // Celery's built-in tasks run the tasks that their arguments name.
   if (isBuiltinTask(body.task_name) && dumps([options.args ?? [], options.kwargs]).includes(SEND_TO_JOB))
     maySend(SEND_TO_JOB);

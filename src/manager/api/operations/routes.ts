@@ -9,7 +9,7 @@ import { readJsonBody } from '../body.ts';
 import { pathId, principalOf, type ApiContext } from '../context.ts';
 import { describeAudience } from '../exit.ts';
 import { read } from '../input.ts';
-import { assertJobAccess, mustBeAdmin, mustSeeAll, seesAll } from '../principal.ts';
+import { assertJobAccess, assertMaySend, mustBeAdmin, mustSeeAll, seesAll } from '../principal.ts';
 import { httpError } from '../problem.ts';
 import { audited, type Handled } from './audited.ts';
 import { accessOf, NoInput, type Operation } from './operation.ts';
@@ -50,7 +50,7 @@ function middlewareOf(context: ApiContext, operation: Operation): RequestHandler
 }
 
 async function perform(context: ApiContext, operation: Operation, request: Request): Promise<Handled> {
-  const { manager, mayRun } = context;
+  const { manager } = context;
   const { method, subject = method === 'get' ? 'this view' : 'this change' } = operation;
   const access = accessOf(operation);
   if (access === 'admins') mustBeAdmin(principalOf(request), subject);
@@ -63,7 +63,7 @@ async function perform(context: ApiContext, operation: Operation, request: Reque
     describeAudience(request, { owner: job.userId });
     assertJobAccess(principalOf(request), job);
   }
-  const maySend = (taskName: string): void => mayRun(principalOf(request), taskName);
+  const maySend = (taskName: string): void => assertMaySend(manager.app.config, principalOf(request), taskName);
   const result = await operation.handle({
     ...context,
     app: manager.app,

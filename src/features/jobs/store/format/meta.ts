@@ -5,6 +5,7 @@
  */
 import { DecodeError } from '../../../../errors.ts';
 import { isoformat, parseIso8601 } from '../../../../protocol/values/iso8601.ts';
+import { Uuid } from '../../../../protocol/values/typed-values.ts';
 import { dumps, loads } from '../../../../protocol/serializers/json.ts';
 import { textOrNull } from '../../../../util/values/text-or-null.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
@@ -117,10 +118,11 @@ function metadataOf(meta: JobMeta | null): Readonly<Record<string, unknown>> {
 
 /**
  * Converts a user id to a string, or returns null if there is none. Python applications also use numeric ids, some
- * larger than 2^53.
+ * larger than 2^53, and UUIDs.
  */
 export function userOf(value: unknown): string | null {
-  return typeof value === 'number' || typeof value === 'bigint' ? String(value) : textOrNull(value);
+  const isId = typeof value === 'number' || typeof value === 'bigint' || value instanceof Uuid;
+  return isId ? String(value) : textOrNull(value);
 }
 
 /** Returns the current time in the format of Python's `datetime.now(timezone.utc).isoformat()`. */
