@@ -377,11 +377,15 @@ export class WaitLists implements WaitListSource {
         // The other messages were fetched regardless of the worker's demand, so there can be any number of them.
         if (!this.#fairQueues.has(delivery.queue) && !this.#limitedUntil.has(task)) this.#displaced += 1;
       } else if (typeof verdict === 'string') this.#limitedUntil.set(task, Date.now() + LIMITED_MS);
-      else if (this.permits.claim(permitId(instance, verdict.permit)))
-        delivery.permit = permitId(instance, verdict.permit);
       else {
-        this.admit({ ...admission, isFirst: true });
-        continue;
+        const permit = permitId(instance, verdict.permit);
+        if (!this.permits.claim(permit)) {
+          // The reply was lost for two checks. The repeated call may have granted the released permit again.
+          this.permits.release(permit, { hasRun: false, comesAgain: true });
+          this.admit({ ...admission, isFirst: true });
+          continue;
+        }
+        delivery.permit = permit;
       }
       isWaiting ||= delivery.permit === null;
       onResult(delivery.permit !== null);

@@ -63,6 +63,15 @@ describe('fairBy under a concurrency limit', () => {
   });
 });
 
+test('a message asks again if its permit was released as stale before the reply arrived', async () => {
+  const lines = await open({ api: { concurrency: 2 } });
+  await lines.permits.onStale('w', ['w/1']);
+  const results: boolean[] = [];
+  await stand(lines, redis, 'slow', 'api', false, '{}', (starts) => results.push(starts));
+  await until('one permit', async () => String(await redis.command('HKEYS', admissionKeys.permits(keys, 'w'))) === '2');
+  expect([results, [...lines.permits.inUse()]]).toEqual([[true], ['w/2']]);
+});
+
 test('a new message does not overtake one from the wait list if both replies arrive together', async () => {
   const own = testPort(url);
   let calls = 0;
