@@ -7,6 +7,7 @@ import { chain } from '../../../src/index.ts';
 import { tempFolder, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { startWorker, type RunningWorker } from '../../support/processes.ts';
+import { isReleaseRun } from '../../support/release-run.ts';
 import { openShop } from '../../support/shop.ts';
 import { until } from '../../support/until.ts';
 
@@ -67,14 +68,11 @@ function isRunning(pid: string): boolean {
   }
 }
 
-describe.each([
-  ['SIGQUIT', 'none'],
-  ['SIGQUIT', 'exits'],
-  ['SIGQUIT', 'stays'],
-  ['', 'none'],
-  ['', 'exits'],
-  ['', 'stays'],
-])("with REMAP_SIGTERM=%s and the app's TERM handler: %s,", (remap, handler) => {
+describe.each(
+  (isReleaseRun ? ['', 'SIGQUIT'] : ['']).flatMap((remap) =>
+    ['none', 'exits', 'stays'].map((handler) => [remap, handler]),
+  ),
+)("with REMAP_SIGTERM=%s and the app's TERM handler: %s,", (remap, handler) => {
   let stopped: Awaited<ReturnType<typeof stopAll>>;
   beforeAll(async () => {
     stopped = await stopAll(TASKS, { REMAP_SIGTERM: remap, TERM_HANDLER: handler });

@@ -124,10 +124,11 @@ test('a child that ignores SIGTERM is killed, and its slot is restored', async (
 });
 
 test.each([
-  ['has no handler', false, true, ['SIGTERM', 'SIGKILL']],
-  ['has a handler, but is blocked', true, false, ['SIGTERM', 'SIGKILL']],
-  ['has a handler that can run', true, true, ['SIGTERM']],
-])("when a terminate's grace ends, a process that %s gets its signals", async (_, hasHandler, replies, signals) => {
+  ['has no handler', false, 0, ['SIGTERM', 'SIGKILL']],
+  ['has a handler, but is blocked', true, 2000, ['SIGTERM', 'SIGKILL']],
+  ['has a handler, but has blocked since the abort', true, 1500, ['SIGTERM', 'SIGKILL']],
+  ['has a handler that can run', true, 0, ['SIGTERM']],
+])("when a terminate's grace ends, a process that %s gets its signals", async (_, hasHandler, blockedMs, signals) => {
   const { pool, made, clock, run } = await started();
   const { request } = run();
   const [child] = made as [FakeChild];
@@ -135,8 +136,10 @@ test.each([
   if (hasHandler) child.say(FRAME.handlesTerm, '1');
   request.signum = 15;
   pool.abort(request, new TaskRevokedError('terminated'));
-  if (replies) child.say(FRAME.pong);
-  clock.advance(2000);
+  for (let leftMs = 2000; leftMs > 0; leftMs -= 250) {
+    if (leftMs > blockedMs) child.say(FRAME.pong);
+    clock.advance(250);
+  }
   pool.terminate(request, 'SIGTERM');
   expect(child.signals).toEqual(signals);
 });
