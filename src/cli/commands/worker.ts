@@ -111,7 +111,7 @@ function groups(): readonly (readonly [heading: string, options: readonly Option
           seconds,
         ),
         new Option('--autoscale <max,min>', 'grow and shrink the pool between these sizes').argParser(range),
-        new Option('-B, --beat', 'also send periodic tasks. Use it in one worker only (docs/write/beat.md)'),
+        new Option('-B, --beat', 'also send periodic tasks (docs/write/beat.md)'),
         new Option('-s, --schedule-filename <path>', 'for --beat: file that stores the last run times'),
         new Option('--schedule <path>', 'the same').hideHelp(),
         new Option('--scheduler <name>', 'for --beat: the scheduler'),
