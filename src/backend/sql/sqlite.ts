@@ -1,14 +1,15 @@
 /**
  * Driver for SQLite, based on `libsql`, which uses the same file locks as Python's module. Its calls block the event
- * loop, so they never wait for a lock. A statement that finds the database locked is retried after a delay.
+ * loop (sqlite-host.ts), so they never wait for a lock. A statement that finds the database locked is retried after a
+ * delay.
  */
 import { statSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { types } from 'node:util';
-import type Libsql from 'libsql';
 import { pause } from '../../util/async/sleep.ts';
 import {
   fieldOf,
-  loadPackage,
+  findPackage,
   type QueryResult,
   type Connection,
   type Dialect,
@@ -18,6 +19,7 @@ import {
 } from './driver.ts';
 import { NAIVE_TIMES } from './naive-times.ts';
 import { ON_CONFLICT } from './on-conflict.ts';
+import { SqliteHost, type HostedFile } from './sqlite-host.ts';
 import { sql, type Value } from './statement.ts';
 import type { FileTarget } from './url.ts';
 
@@ -28,7 +30,7 @@ const DIALECT: Dialect = {
   // string literal instead of reporting an error.
   quote: '`',
   placeholder: () => '?',
-  // BEGIN IMMEDIATE locks the whole file, so no row locks are needed.
+  // BEGIN EXCLUSIVE locks the whole file, so no row locks are needed.
   forUpdate: sql``,
   // SQLite has no sequences.
   findSequence: () => sql`SELECT 1 WHERE 0`,
@@ -37,38 +39,49 @@ const DIALECT: Dialect = {
 
 const MAX_PAUSE_MS = 20;
 
+/** A test's fake timers would stop all writes. */
+const { setImmediate } = globalThis;
+
+let sharedHost: SqliteHost | undefined;
+
 /** @throws ConfigError if the package is missing */
 export function sqliteDriver({ path }: FileTarget): Driver {
-  const Database = loadPackage('libsql', 'SQLite') as typeof Libsql;
-  return { dialect: DIALECT, connection: () => new SqliteConnection(Database, path), classifyError };
+  const host = (sharedHost ??= new SqliteHost(findPackage('libsql', 'SQLite')));
+  return { dialect: DIALECT, connection: () => new SqliteConnection(host, path), classifyError };
 }
 
 class SqliteConnection implements Connection {
-  readonly #Database: typeof Libsql;
+  readonly #host: SqliteHost;
   readonly #path: string;
-  #file: Libsql.Database | null = null;
+  #file: HostedFile | null = null;
   #identity: string | null = null;
 
-  constructor(Database: typeof Libsql, path: string) {
-    this.#Database = Database;
+  constructor(host: SqliteHost, path: string) {
+    this.#host = host;
     this.#path = path;
   }
 
   isUsable(): boolean {
     // After the file has been replaced, an open connection still reads the old one, and in WAL mode also writes to it,
     // without any error.
-    return this.#file !== null && identityOf(this.#path) === this.#identity;
+    return this.#file?.isOpen() === true && identityOf(this.#path) === this.#identity;
   }
 
   async open(): Promise<void> {
     this.#identity = identityOf(this.#path);
     // Opening a missing file would create it, which would hide a mistyped path.
     if (this.#identity === null) throw new Error(`no such file: ${this.#path}`);
-    this.#file = new this.#Database(this.#path);
+    this.#file = this.#host.open(resolve(this.#path));
   }
 
+  /**
+   * No task may run while this connection has a lock, because a blocking driver would wait for it in vain. So a
+   * transaction has a callback of the event loop to itself, and takes all its locks at once: after BEGIN IMMEDIATE, the
+   * COMMIT might have to wait for readers.
+   */
   async begin(): Promise<void> {
-    await this.query('BEGIN IMMEDIATE', []);
+    await new Promise((done) => setImmediate(done));
+    await this.query('BEGIN EXCLUSIVE', []);
   }
 
   async query(text: string, values: readonly Value[]): Promise<QueryResult> {
@@ -76,25 +89,16 @@ class SqliteConnection implements Connection {
       await this.#whenUnlocked((file) => file.exec(text));
       return { rows: [], columns: [] };
     }
-    // Prepare the statement outside the loop that retries its execution while the file is locked. SQLite regards a
-    // statement that failed with SQLITE_BUSY as still running, and refuses to COMMIT until that same statement has
-    // completed. Preparing a new one for each retry would leave the old one running.
-    const statement = await this.#whenUnlocked((file) => file.prepare(text));
-    const columns = statement.columns().map(({ name }) => name);
-    const rows = await this.#whenUnlocked(() => statement.all(values) as Record<string, unknown>[]);
+    const { rows, columns } = await this.#whenUnlocked((file) => file.query(text, values));
     return { rows: rows.map(withBuffers), columns };
   }
 
   close(): void {
-    const file = this.#file;
+    this.#file?.close();
     this.#file = null;
-    // `close()` alone does not end a transaction: libsql keeps the file open until all prepared statements are garbage
-    // collected. Roll back first, or the file would stay locked for other processes until then.
-    if (file?.inTransaction === true) file.exec('ROLLBACK');
-    file?.close();
   }
 
-  async #whenUnlocked<T>(work: (file: Libsql.Database) => T): Promise<T> {
+  async #whenUnlocked<T>(work: (file: HostedFile) => T): Promise<T> {
     for (let pauseMs = 1; ; pauseMs = Math.min(pauseMs * 2, MAX_PAUSE_MS)) {
       if (this.#file === null) throw new Error('the file was closed');
       try {
@@ -118,7 +122,8 @@ function identityOf(path: string): string | null {
 }
 
 function withBuffers(row: Record<string, unknown>): Row {
-  for (const [name, value] of Object.entries(row)) if (types.isArrayBuffer(value)) row[name] = Buffer.from(value);
+  for (const [name, value] of Object.entries(row))
+    if (types.isArrayBuffer(value) || types.isUint8Array(value)) row[name] = Buffer.from(new Uint8Array(value));
   return row;
 }
 

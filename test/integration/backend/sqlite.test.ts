@@ -1,12 +1,18 @@
 /** The backends `django-db` and `db+...` on SQLite, without Python. test/interop/backend compares them with Celery. */
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import Libsql from 'libsql';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { findPackage } from '../../../src/backend/sql/driver.ts';
+import { SqliteHost } from '../../../src/backend/sql/sqlite-host.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { BackendError, Celeriac, chain, chord, group, type TaskContext } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
+import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
+import { until } from '../../support/until.ts';
 
 const server = useRedis();
 
@@ -22,13 +28,17 @@ const SQLALCHEMY_TABLE = `CREATE TABLE celery_taskmeta (${ID}, task_id UNIQUE, s
 const NO_ADD_TO_CHORD = 'addToChord needs results in Redis, as in Celery: use task.replace() with a group instead';
 
 /** Creates a database file, and an app that keeps its results there. */
-function open(schema: string, settingsOf: (url: string) => Settings): { app: Celeriac; file: Libsql.Database } {
+function open(
+  schema: string,
+  settingsOf: (url: string) => Settings,
+  mode = 'WAL',
+): { app: Celeriac; file: Libsql.Database; path: string } {
   const path = join(tempFolder(), 'results.sqlite3');
   const file = autoClose(new Libsql(path));
-  file.exec(`PRAGMA journal_mode = WAL; ${schema}`);
+  file.exec(`PRAGMA journal_mode = ${mode}; ${schema}`);
   const app = autoClose(new Celeriac('shop', { brokerUrl: server.freshDb(), ...settingsOf(`sqlite:///${path}`) }));
   app.configure({ logger: keepingLogger() });
-  return { app, file };
+  return { app, file, path };
 }
 
 const django = (url: string): Settings => ({ resultBackend: 'django-db', celeriacDjangoDatabaseUrl: url });
@@ -112,5 +122,109 @@ describe('db+sqlite', () => {
     expect(await chords.size('g')).toBeNull();
     await expect(chords.addToSize('g')).rejects.toThrow(NO_ADD_TO_CHORD);
     expect(() => metas.key('a')).toThrow(new BackendError('these results are not in Redis'));
+  });
+});
+
+describe("SQLite's own process", () => {
+  const record = (taskId: string): { taskId: string; state: string; result: number } => ({
+    taskId,
+    state: 'SUCCESS',
+    result: 1,
+  });
+
+  function hostsOf(parent = process.pid): number[] {
+    const lines = execFileSync('ps', ['-A', '-o', 'ppid=,pid=,args='], { encoding: 'utf8' }).split('\n');
+    return lines.flatMap((line) => {
+      const [, ppid, pid] = /^\s*(\d+)\s+(\d+) celeriac sqlite/u.exec(line) ?? [];
+      return Number(ppid) === parent ? [Number(pid)] : [];
+    });
+  }
+
+  /** A process without a parent may stay a zombie, if nothing reaps it. */
+  function hasEnded(pid: number): boolean {
+    try {
+      return execFileSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' })
+        .trim()
+        .startsWith('Z');
+    } catch {
+      return true;
+    }
+  }
+
+  test.each(['WAL', 'DELETE'])('tasks that use the file in mode %s meet no lock, and lose no result', async (mode) => {
+    const { app, file, path } = open(`${DJANGO_TABLES} CREATE TABLE orders (n);`, django, mode);
+    const order = app.task('order', async (n: number) => {
+      // Closing any descriptor of a file releases all locks that the process has on it.
+      readFileSync(path);
+      for (let turns = 0; turns < n; turns += 1) await Promise.resolve();
+      // This connection does not wait, so it fails at any lock.
+      file.exec(`INSERT INTO orders VALUES (${n})`);
+      return n;
+    });
+    const numbers = Array.from({ length: 60 }, (_, n) => n);
+    const results = await Promise.all(numbers.map((n) => order.delay(n)));
+    autoClose(await startTestWorker(app, { concurrency: 8 }));
+    expect(await Promise.all(results.map((result) => result.get({ timeout: 30 })))).toEqual(numbers);
+    expect(file.prepare('PRAGMA integrity_check').all()).toEqual([{ integrity_check: 'ok' }]);
+  });
+
+  test('a write that waits for a reader has no lock meanwhile', async () => {
+    const { app, file } = open(`${SQLALCHEMY_TABLE}; CREATE TABLE orders (n)`, sqlalchemy, 'DELETE');
+    const backend = await app.backend();
+    file.exec('BEGIN; SELECT * FROM orders');
+    const stored = backend.store(record('a'));
+    await until('the write has been tried', () => hostsOf().length > 0);
+    for (let turns = 0; turns < 20; turns += 1) await new Promise((done) => setImmediate(done));
+    file.exec('INSERT INTO orders VALUES (1); COMMIT');
+    await stored;
+    expect(await app.asyncResult('a').get()).toBe(1);
+  });
+
+  test('is shared by all files, ignores stop signals, and is replaced if it is killed', async () => {
+    const backends = await Promise.all([0, 1].map(() => open(SQLALCHEMY_TABLE, sqlalchemy).app.backend()));
+    const store = (id: string): Promise<unknown> => Promise.all(backends.map((backend) => backend.store(record(id))));
+    await store('a');
+    const hosts = hostsOf();
+    expect(hosts).toHaveLength(1);
+    const [host] = hosts as [number];
+    for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP']) process.kill(host, signal);
+    await store('b');
+    expect(hostsOf()).toEqual([host]);
+    process.kill(host, 'SIGKILL');
+    await until('it has ended', () => hasEnded(host));
+    await store('c');
+    expect(hostsOf()).toHaveLength(1);
+  });
+
+  test('is replaced if it does not reply, which releases its lock', async () => {
+    const { file, path } = open('CREATE TABLE orders (n)', sqlalchemy);
+    const others = hostsOf();
+    const host = new SqliteHost(findPackage('libsql', 'SQLite'), 3000);
+    const frozen = host.open(path);
+    frozen.exec('BEGIN EXCLUSIVE; INSERT INTO orders VALUES (1)');
+    const [pid] = hostsOf().filter((each) => !others.includes(each)) as [number];
+    process.kill(pid, 'SIGSTOP');
+    expect(() => frozen.exec('COMMIT')).toThrow('no reply within 3 s');
+    expect(frozen.isOpen()).toBe(false);
+    await until('it has ended', () => hasEnded(pid));
+    file.exec('INSERT INTO orders VALUES (2)');
+    expect(autoClose(host.open(path)).query('SELECT n FROM orders', []).rows).toEqual([{ n: 2 }]);
+  });
+
+  test.each(['exits', 'is killed'])('ends with a client that %s', async (how) => {
+    const { path } = open(SQLALCHEMY_TABLE, sqlalchemy);
+    const program = `const { Celeriac } = await import(${JSON.stringify(new URL('../../../dist/index.js', import.meta.url).href)});
+      const app = new Celeriac('shop', { resultBackend: ${JSON.stringify(`db+sqlite:///${path}`)}, brokerUrl: '${server.freshDb()}' });
+      console.log(await app.asyncResult('a').state());
+      process.stdin.resume();`;
+    const client = spawn(process.execPath, ['--input-type=module', '-e', program]);
+    onCleanup(() => void client.kill('SIGKILL'));
+    expect(String(await once(client.stdout, 'data'))).toBe('PENDING\n');
+    const [host] = hostsOf(client.pid) as [number];
+    expect(hasEnded(host)).toBe(false);
+    if (how === 'exits') client.stdin.end();
+    else client.kill('SIGKILL');
+    await once(client, 'exit');
+    await until('it has ended', () => hasEnded(host));
   });
 });
