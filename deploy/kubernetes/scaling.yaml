@@ -23,3 +23,6 @@ spec:
         query: max(celery_queue_length{queue="celery"} - celery_queue_limited{queue="celery"})
         # Queued messages per worker: about as many as one worker finishes in ten seconds.
         threshold: '1000'
+        # The metrics are missing while the workers cannot reach Redis, or Prometheus cannot reach them. By default KEDA
+        # would take that for an empty queue, and scale down.
+        ignoreNullValues: 'false'

@@ -95,6 +95,12 @@ for manifest in json.loads(sys.argv[2]):
     );
   });
 
+  test('KEDA does not take missing metrics for an empty queue', () => {
+    expect(named('ScaledObject', 'worker')).toMatchObject({
+      spec: { triggers: [{ type: 'prometheus', metadata: { ignoreNullValues: 'false' } }] },
+    });
+  });
+
   test('the manifests define the namespace, every image, and the Redis service that the secret refers to', () => {
     expect(named('Namespace', namespace)).toBeDefined();
     const used = manifests.flatMap(({ spec }) => spec?.template?.spec.containers.map(({ image }) => image) ?? []);
@@ -215,6 +221,10 @@ for manifest in json.loads(sys.argv[2]):
 });
 
 describe('systemd units', () => {
+  test("a worker's unit outlives a pool process that runs out of memory", () => {
+    expect(readFileSync(join(systemd, 'celeriac-worker@.service'), 'utf8')).toMatch(/^OOMPolicy=continue$/mu);
+  });
+
   const isThere = spawnSync('systemd-analyze', ['--version']).status === 0;
   (isThere ? test : test.skip)('systemd-analyze accepts every unit, and celeriac accepts its command', () => {
     const folder = tempFolder();
