@@ -1,19 +1,24 @@
 /**
  * Keeps a worker's shutdown from hanging on Redis. A cleanup operation is skipped if it fails, or if Redis has been
- * unreachable for too long. Other workers recover anything that is left in Redis.
+ * unreachable for too long. Other workers recover anything that is left in Redis. A frozen Redis keeps its connections
+ * open, so an unanswered ping counts as an outage too.
  *
  * A lost connection may be in a backoff delay that is longer than the shutdown waits, although Redis is back. The guard
  * therefore has it try again while the shutdown waits.
  */
-import { reconnectNow } from '../redis/connection/open-links.ts';
+import type { RedisPort } from '../redis/base/port.ts';
+import { reconnectNow, suspectAll } from '../redis/connection/open-links.ts';
 import { deferred, type Deferred } from '../util/async/deferred.ts';
 import { setInterval } from '../util/async/timers.ts';
 
 const CHECK_INTERVAL_MS = 100;
 const RECONNECT_INTERVAL_MS = 1000;
+const PING_INTERVAL_MS = 1000;
+
+type Pinged = Pick<RedisPort, 'isReady' | 'command'>;
 
 export class ShutdownGuard {
-  readonly #isReady: () => boolean;
+  readonly #redis: Pinged;
   readonly #timeoutMs: number;
   readonly #onError: (error: unknown) => void;
   readonly #timer: NodeJS.Timeout;
@@ -24,10 +29,12 @@ export class ShutdownGuard {
   #unreachable: Deferred<void> = deferred();
   #pendingOperations = 0;
   #hasFailed = false;
+  #pingedAt = -Infinity;
+  #isPingPending = false;
 
   /** @param onError - called with the error of the first operation that fails. */
-  constructor(isReady: () => boolean, timeoutMs: number, onError: (error: unknown) => void) {
-    this.#isReady = isReady;
+  constructor(redis: Pinged, timeoutMs: number, onError: (error: unknown) => void) {
+    this.#redis = redis;
     this.#timeoutMs = timeoutMs;
     this.#onError = onError;
     this.#timer = setInterval(() => this.#check(), CHECK_INTERVAL_MS);
@@ -57,13 +64,17 @@ export class ShutdownGuard {
   }
 
   #check(): void {
-    if (this.#isReady()) {
+    const now = performance.now();
+    if (this.#redis.isReady && !this.#isPingPending) {
       if (this.#isUnreachable) this.#unreachable = deferred();
       this.#isUnreachable = false;
       this.#outage = null;
+      if (now - this.#pingedAt >= PING_INTERVAL_MS) void this.#ping(now);
       return;
     }
-    const now = performance.now();
+    if (this.#redis.isReady && now - this.#pingedAt < CHECK_INTERVAL_MS) return;
+    // The other connections then need no wait of their own when they are closed.
+    if (this.#outage === null) suspectAll();
     const outage = (this.#outage ??= { since: now, reconnectedAt: now });
     if (now - outage.since >= this.#timeoutMs) {
       this.#isUnreachable = true;
@@ -72,6 +83,14 @@ export class ShutdownGuard {
       outage.reconnectedAt = now;
       reconnectNow();
     }
+  }
+
+  async #ping(now: number): Promise<void> {
+    this.#pingedAt = now;
+    this.#isPingPending = true;
+    // An error reply, as from an ACL without PING, shows as well that Redis is there.
+    await this.#redis.command('PING').catch(() => undefined);
+    this.#isPingPending = false;
   }
 
   #failed(error: unknown): void {

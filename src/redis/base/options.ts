@@ -52,11 +52,6 @@ export interface RedisOptions {
    */
   readonly backoff?: BackoffPolicy;
   /**
-   * Replaces `backoff` if the URLs name one server, Sentinels or a cluster. Among independent servers, a connection
-   * with delays of its own could settle on another one than the process's other connections. @defaultValue null
-   */
-  readonly singleServerBackoff?: BackoffPolicy | null;
-  /**
    * Whether to resend commands that were awaiting a reply when the connection was lost. Such commands must be
    * idempotent, or be scripts that detect whether they already ran. Set this to false for destructive reads: pending
    * commands then reject with BrokerConnectionError.
@@ -71,6 +66,8 @@ export interface RedisOptions {
   readonly holdsProcess?: boolean;
   /** The order in which multiple URLs are tried (`broker_failover_strategy`). @defaultValue 'round-robin' */
   readonly failover?: 'round-robin' | 'shuffle';
+  /** Whether the other connections with these URLs follow this one among independent servers. @defaultValue false */
+  readonly leads?: boolean;
 }
 
 /**
@@ -97,10 +94,10 @@ export function withDefaults(options: RedisOptions): CompleteOptions {
     maxRetries: null,
     busyLimitMs: null,
     backoff: DEFAULT_BACKOFF,
-    singleServerBackoff: null,
     resend: true,
     holdsProcess: true,
     failover: 'round-robin',
+    leads: false,
     ...options,
   };
 }

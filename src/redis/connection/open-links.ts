@@ -32,6 +32,11 @@ export function reconnectNow(): void {
   for (const link of openLinks) link.skipBackoff();
 }
 
+/** Makes every connection check whether it is alive. For callers that will soon close them all. */
+export function suspectAll(): void {
+  for (const link of openLinks) if (link.isReady) link.markSuspect();
+}
+
 /**
  * Called when `link` has stopped getting replies. Makes the other connections to the same server check whether they are
  * alive, because connections are usually dropped together.

@@ -50,8 +50,9 @@ export class RetryPolicy {
     return this.#wasEverReady;
   }
 
-  /** Starts a new series of attempts. */
-  reset(): void {
+  /** Starts a new series of attempts, with `server` if it is given. */
+  reset(server?: RedisServer): void {
+    if (server !== undefined) this.#serverIndex = this.#servers.indexOf(server);
     this.#attempt = 0;
     this.#busySince = null;
   }
@@ -76,8 +77,13 @@ export class RetryPolicy {
    * Returns the retry that follows a closed socket, and selects its server. Returns null to give up.
    *
    * @param isRedirect - true if `error` is a cluster's redirect, which is followed even without `retryOnLoss`
+   * @param only - the only server that the connection may use (lead.ts)
    */
-  next(error: Error | null, isRedirect: boolean, isCluster = false): Retry | null {
+  next(error: Error | null, isRedirect: boolean, only?: RedisServer): Retry | null {
+    if (only !== undefined && only !== this.server) {
+      this.reset(only);
+      return { delayMs: 0, isCounted: false };
+    }
     if ((isBusy(error) || error instanceof SlotNotServedError) && !this.isBusyForTooLong()) {
       // The server is reachable but cannot serve us yet, so check again soon, without counting a failed attempt. If the
       // reason is that no Redis Cluster node serves our keys' hash slot, switch to the next configured URL, which may
@@ -87,12 +93,10 @@ export class RetryPolicy {
     }
     this.#attempt += 1;
     if (this.#shouldGiveUp(error, isRedirect)) return null;
-    this.#failOver();
+    if (only === undefined) this.#failOver();
     // As in Celery, fail over to the next server immediately, and back off only after all servers have been tried.
-    const round = Math.ceil(this.#attempt / this.#servers.length);
-    const isRoundDone = this.#attempt % this.#servers.length === 0;
-    const own = isCluster || this.#servers.length === 1 ? this.#options.singleServerBackoff : null;
-    return { delayMs: isRoundDone ? backoffMs(own ?? this.#options.backoff, round) : 0, isCounted: true };
+    const round = this.#attempt / (only === undefined ? this.#servers.length : 1);
+    return { delayMs: Number.isInteger(round) ? backoffMs(this.#options.backoff, round) : 0, isCounted: true };
   }
 
   #shouldGiveUp(error: Error | null, isRedirect: boolean): boolean {

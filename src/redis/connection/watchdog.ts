@@ -47,6 +47,8 @@ export interface Watchdog {
    * getting replies.
    */
   markSuspect(): void;
+  /** Returns for how long the connection has had no reply since `markSuspect`, or 0 if it is not suspect. */
+  suspectMs(): number;
   stop(): void;
 }
 
@@ -66,8 +68,9 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, ch
   let waitingSince: number | null = null;
   /** True if the previous check already found the timeout exceeded. */
   let isOverdue = false;
-  /** True if another connection to the same server is silent. Reset when data arrives on this connection. */
-  let isSuspect = false;
+  /** Set when another connection is silent. It applies until data arrives on this one, which changes `bytes`. */
+  let suspicion: { readonly since: number; readonly bytes: number } | null = null;
+  const isSuspect = (): boolean => suspicion !== null && suspicion.bytes === watched.bytesRead();
   /**
    * While the watched connection gets no replies, a second connection checks whether the server is still up. This is
    * the state of that check, or null if none has been started.
@@ -88,7 +91,7 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, ch
       lastBytes = bytes;
       lastChange = nowMs;
       waitingSince = null;
-      isSuspect = false;
+      if (!isSuspect()) suspicion = null;
     }
     lastUnsent = unsent;
     if (bytes === null) return;
@@ -106,7 +109,7 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, ch
       probe = null;
     }
     const limitMs = watched.replyLimitMs();
-    const probeAfterMs = watched.probeAfterMs(isSuspect);
+    const probeAfterMs = watched.probeAfterMs(isSuspect());
     const waitedMs = nowMs - waitingSince;
     if (waitedMs < Math.min(limitMs ?? Infinity, probeAfterMs ?? Infinity)) return;
     // Redis cannot reply until it has received the whole command, and a large one may still be uploading. So do not
@@ -135,10 +138,13 @@ export function startWatchdog(watched: Watched, healthCheckMs: number | null, ch
   };
 
   const markSuspect = (): void => {
-    if (watched.bytesRead() === null || isSuspect) return;
-    isSuspect = true;
+    const bytes = watched.bytesRead();
+    if (bytes === null || isSuspect()) return;
+    suspicion = { since: performance.now(), bytes };
     if (watched.pending() === 0) watched.ping();
   };
 
-  return { check, markSuspect, stop: sharedInterval(() => check(performance.now()), checkIntervalMs) };
+  const suspectMs = (): number => (suspicion !== null && isSuspect() ? performance.now() - suspicion.since : 0);
+
+  return { check, markSuspect, suspectMs, stop: sharedInterval(() => check(performance.now()), checkIntervalMs) };
 }

@@ -149,33 +149,31 @@ const BROKERS = {
   },
 } satisfies Record<string, () => Promise<[broker: string[], servers: string[], options: object]>>;
 
-// With delays of its own, the subscriber could settle on another independent server than the worker's other connections.
-test.each<[keyof typeof BROKERS, number]>([
-  ['independent servers', 2000],
-  ['independent servers with a hash tag', 2000],
-  ['nodes of a cluster', 100],
-  ['Sentinels', 100],
-])('with URLs of two %s, the subscriber backs off in steps of %i ms', async (kind, stepMs) => {
-  const [urls, servers, options] = await BROKERS[kind]();
-  let isFailing = false;
-  const { app, start } = openShop(urls.join(';'), {
-    resultBackend: undefined,
-    broker_transport_options: options,
-    celeriac_broker_credentials: () =>
-      isFailing ? Promise.reject(new Error('no token')) : { username: 'default', password: 'any' },
-  });
-  await start();
-  await until('a reply', async () => (await app.control.ping({ limit: 1 })).length > 0);
-  const retries = jest.spyOn(RetryPolicy.prototype, 'next');
-  onCleanup(() => (isFailing = false));
-  onCleanup(() => jest.restoreAllMocks());
-  isFailing = true;
-  for (const url of servers) await ask(Number(new URL(url).port), '127.0.0.1', [['CLIENT', 'KILL', 'TYPE', 'pubsub']]);
-  // The first delay is only jitter, of up to 50 ms. To the next one, the jitter adds up to a quarter.
-  const step = () => retries.mock.results.map(({ value }) => (value as Retry).delayMs).find((ms) => ms > 50);
-  await until('the second delay', step);
-  expect(Math.floor(Number(step()) / stepMs)).toBe(1);
-});
+test.each(Object.keys(BROKERS) as (keyof typeof BROKERS)[])(
+  'with URLs of two %s, the subscriber backs off in steps of 100 ms',
+  async (kind) => {
+    const [urls, servers, options] = await BROKERS[kind]();
+    let isFailing = false;
+    const { app, start } = openShop(urls.join(';'), {
+      resultBackend: undefined,
+      broker_transport_options: options,
+      celeriac_broker_credentials: () =>
+        isFailing ? Promise.reject(new Error('no token')) : { username: 'default', password: 'any' },
+    });
+    await start();
+    await until('a reply', async () => (await app.control.ping({ limit: 1 })).length > 0);
+    const retries = jest.spyOn(RetryPolicy.prototype, 'next');
+    onCleanup(() => (isFailing = false));
+    onCleanup(() => jest.restoreAllMocks());
+    isFailing = true;
+    for (const url of servers)
+      await ask(Number(new URL(url).port), '127.0.0.1', [['CLIENT', 'KILL', 'TYPE', 'pubsub']]);
+    // The first delay is only jitter, of up to 50 ms. To the next one, the jitter adds up to a quarter.
+    const step = () => retries.mock.results.map(({ value }) => (value as Retry).delayMs).find((ms) => ms > 50);
+    await until('the second delay', step);
+    expect(Math.floor(Number(step()) / 100)).toBe(1);
+  },
+);
 
 test("after Redis has restarted empty, a worker that reconnects first leaves a peer's task for that peer", async () => {
   const url = server.freshDb();

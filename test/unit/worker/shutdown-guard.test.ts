@@ -5,6 +5,7 @@ import { ShutdownGuard } from '../../../src/worker/shutdown-guard.ts';
 const TIMEOUT_MS = 5000;
 const link = { skipBackoff: jest.fn() };
 let isReady: boolean;
+let ping: () => Promise<unknown>;
 let guard: ShutdownGuard;
 
 beforeEach(() => {
@@ -12,8 +13,14 @@ beforeEach(() => {
   link.skipBackoff.mockClear();
   openLinks.add(link as unknown as OpenLink);
   isReady = false;
+  ping = () => Promise.resolve('PONG');
   guard = new ShutdownGuard(
-    () => isReady,
+    {
+      get isReady() {
+        return isReady;
+      },
+      command: () => ping(),
+    },
     TIMEOUT_MS,
     () => undefined,
   );
@@ -57,4 +64,15 @@ test('a shutdown is not reported as clean while a step that it stopped waiting f
   isReady = true;
   await guard.run(Promise.resolve());
   expect(guard.end()).toBe('away');
+});
+
+test.each([
+  ['gives up on a Redis that answers no ping', Infinity, 'away'],
+  ['waits for a slow Redis', TIMEOUT_MS - 500, 'done'],
+])('a shutdown %s', async (_what, replyMs, end) => {
+  const after = (ms: number): Promise<unknown> => new Promise((resolve) => ms < Infinity && setTimeout(resolve, ms));
+  [isReady, ping] = [true, () => after(replyMs)];
+  const ending = guard.run(after(20_000)).then(() => guard.end());
+  await jest.advanceTimersByTimeAsync(20_000);
+  expect(await ending).toBe(end);
 });

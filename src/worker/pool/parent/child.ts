@@ -6,6 +6,7 @@
  *      \------- kill, from any state -----------------------> dying --exit-> gone
  *      \------- crash or failed start, from any state ----------------------> gone
  */
+import { watchLeads } from '../../../redis/connection/lead.ts';
 import type { Clock } from '../../../util/async/clock.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
 import { startFailureReason, type ChildExit, type ChildLink, type Launch } from '../wire/link.ts';
@@ -89,6 +90,7 @@ export class Child {
   /** Sequence numbers of the runs that occupy a slot in this child. */
   readonly #busy = new Set<number>();
   #stopSignal: NodeJS.Signals | undefined;
+  readonly #unwatchLeads: () => void;
   #cancelTimer: () => void;
   #cancelPongTimer: (() => void) | undefined;
   /** When the oldest unanswered ping was sent. */
@@ -111,6 +113,9 @@ export class Child {
       this.kill('SIGKILL');
     });
     this.send({ kind: FRAME.init, seq: 0, head: '', body: options.init });
+    this.#unwatchLeads = watchLeads((change) =>
+      this.send({ kind: FRAME.lead, seq: 0, head: JSON.stringify(change), body: '' }),
+    );
   }
 
   get pid(): number {
@@ -242,6 +247,7 @@ export class Child {
 
   #exited(exit: ChildExit): void {
     if (this.state === 'gone') return;
+    this.#unwatchLeads();
     this.#cancelTimer();
     this.#cancelPongTimer?.();
     if (this.state === 'starting') this.failure ??= startFailureReason(exit);

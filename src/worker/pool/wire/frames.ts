@@ -11,7 +11,7 @@
 export const CHILD_OUTPUT_FD = 3;
 export const CHILD_INPUT_FD = 4;
 
-/** The frame kinds. Kinds 1 to 13 go from the pool to the child, and kinds from 16 go from the child to the pool. */
+/** The frame kinds. Kinds up to 15 go from the pool to the child, and kinds from 16 go from the child to the pool. */
 export const FRAME = {
   /** Initializes the child. Always the first frame. The body is a ChildInit. */
   init: 1,
@@ -45,6 +45,8 @@ export const FRAME = {
   refuseSends: 12,
   /** Keeps the run `seq` from starting steps and items. The child replies with `woundDown` when none is running. */
   windDown: 13,
+  /** Says which of the broker's servers the worker takes messages from. The head is a LeadChange. */
+  lead: 15,
 
   /** Reports that the child has started and can run tasks. The body lists the outcome signals that have receivers there. */
   ready: 16,
