@@ -46,6 +46,7 @@ export function composeWorker(parts: Parts): Composition {
     withSlot: [
       // This comes first, because the other gates must see the message of the latest debounced call.
       (request) => admission.debounce.begin(request),
+      (request) => core.checkCanvas(request),
       (request) => core.checkBeforeStart(request),
       (request) => jobs.isNotRetried(request),
       (request) => jobs.versions.check(request),

@@ -4,6 +4,7 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import type { Config } from '../config/config.ts';
+import { continueCanvas } from '../protocol/canvas-time.ts';
 import { PythonError } from '../protocol/exceptions.ts';
 import { forwarded, withForwarded } from '../protocol/forwarding.ts';
 import { keepVerbatim, plainForm } from '../protocol/serializers/verbatim.ts';
@@ -88,6 +89,7 @@ async function replace(context: TaskContext, given: unknown, { app, features }: 
   // Send the replacement, and end this task with Ignore, which stores no result. The replacement later stores its own
   // result under the same id, so the tasks that this task has sent do not appear in that result's `children`.
   const sent = runAsCurrent(context, () => describe(request.id, replacement, app));
+  continueCanvas(context);
   await runAsCurrent(context, () => trackSend(app, replacement.task, () => replacement.dispatch([], {}, {})));
   return replacedWith(sent);
 }

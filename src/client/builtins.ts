@@ -8,6 +8,7 @@ import type { FollowUpApp } from '../canvas/follow-ups/ports.ts';
 import { Chord } from '../canvas/chord.ts';
 import { Chunks } from '../canvas/maps.ts';
 import { asSignature, type SignatureLike } from '../canvas/signature.ts';
+import { continueCanvas } from '../protocol/canvas-time.ts';
 import { PythonError } from '../protocol/exceptions.ts';
 import { forwarded } from '../protocol/forwarding.ts';
 import { createContext, partsOf, type TaskContext, type TaskRuntime } from '../tasks/context/context.ts';
@@ -74,6 +75,7 @@ export function registerBuiltins(app: BuiltinsApp, features: readonly Feature[])
       partialArgs: unknown,
       addToParent = true,
     ) => {
+      continueCanvas(task);
       for (const member of asList(forwarded(tasks))) {
         await asSignature(member, app).dispatch(
           asList(forwarded(partialArgs)),
@@ -88,7 +90,8 @@ export function registerBuiltins(app: BuiltinsApp, features: readonly Feature[])
   defineBound(
     'celery.chord',
     ['header', 'body', 'partial_args?', '**kwargs'],
-    async (_task: TaskContext, given: unknown, body: unknown, partialArgs: unknown = []) => {
+    async (task: TaskContext, given: unknown, body: unknown, partialArgs: unknown = []) => {
+      continueCanvas(task);
       const header = forwarded(given);
       const { kwargs } = isPlainObject(header) ? header : {};
       const tasks = isPlainObject(kwargs) ? kwargs['tasks'] : header;
@@ -108,6 +111,7 @@ export function registerBuiltins(app: BuiltinsApp, features: readonly Feature[])
       maxRetries: number | null = null,
       results: unknown = [],
     ) => {
+      continueCanvas(task);
       const { config, logger } = app;
       const ports = { app, backend: await app.backend(), runtime: localRuntime(app, features), logger };
       const seconds = interval ?? config.resultChordRetryInterval;

@@ -12,8 +12,12 @@
  *
  * No state ends with time, so an outage or a queue without workers only delays the search. Each worker has a copy of
  * this state, which is on the safe side when it is out of date.
+ *
+ * A later step of a canvas has no message yet when it is revoked. It is judged by the time of its canvas
+ * (protocol/canvas-time.ts). Python's messages have no time, so the search also records those that lead to such a step.
  */
 import type { Logger } from '../../log.ts';
+import { canvasTimeIn, revokeMarginMs } from '../../protocol/canvas-time.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
@@ -22,10 +26,12 @@ import { OutageLog } from '../../util/async/outage-log.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { LimitedSet } from '../../util/values/limited-set.ts';
+import { sentAtMs } from '../base/delivery-tag.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { PLACES } from '../places/place-names.ts';
 import { isDeferred, type PlaceSettings } from '../places/place.ts';
 import { literalPartOf, Places } from '../places/places.ts';
+import { inBase64, laterStepsOf } from './later-steps.ts';
 import { MAX_TERMS, queueGroup } from './revoke-search.ts';
 import { isUncheckedFor, logMembersOf, searchNameOf, tagOf, type RevokedSettings } from './revoked-store.ts';
 
@@ -58,6 +64,9 @@ const MIN_COOLDOWN_MS = 200;
 const RETRY_MS = 2000;
 const CHUNK = 1000;
 const LIVE_PLACES = PLACES.filter((place) => place !== 'dead-letter');
+
+/** Precedes the tag of a message in `revoked-messages` if only a later step of its canvas is revoked. */
+const BEFORE = 'before:';
 
 const READ = defineScript({
   file: 'broker/control/lua/read-queued-revokes.lua',
@@ -97,6 +106,8 @@ export class QueuedRevokes {
   #isSearching = false;
   /** True if Redis may have revokes that this worker has not read. */
   #isStale = false;
+  /** The time of the latest revoke that this worker knows of, in Unix milliseconds. */
+  #latestMs = 0;
 
   constructor(options: QueuedRevokesOptions) {
     this.#options = options;
@@ -111,9 +122,47 @@ export class QueuedRevokes {
     return this.#unchecked.revokes.size > 0 && this.#matches(this.#unchecked, id, envelope, queue);
   }
 
+  /** Returns the time at which a message's canvas was sent, or undefined if no revoke has come since. */
+  canvasTimeOf(
+    { properties }: Pick<Envelope, 'properties'>,
+    decode: () => Envelope,
+    queue: string,
+  ): number | undefined {
+    const given = canvasTimeIn(properties);
+    if (given !== undefined || this.#latestMs === 0) return given;
+    const sentAt = sentAtMs(properties['delivery_tag']);
+    if (sentAt === null) {
+      const envelope = decode();
+      if (this.#tags.has(BEFORE + tagOf(envelope)) || this.#leadsToRevoked(this.#unchecked, envelope, queue)) return 0;
+    }
+    const time = sentAt ?? Date.now();
+    return time <= this.#latestMs + this.#marginMs ? time : undefined;
+  }
+
+  /** Returns true if a step was revoked after its canvas was sent. The promise never rejects. */
+  hasStep(id: string, decode: () => Envelope, canvasAtMs: number): false | Promise<boolean> {
+    // Each revoke that could apply is still in force, so the worker has it in memory.
+    if (Date.now() - canvasAtMs < this.#marginMs) return false;
+    const { redis, settings, logger } = this.#options;
+    const applies = (position: string | null): boolean =>
+      position !== null && canvasAtMs <= Number(position) / 1000 + this.#marginMs;
+    return redis.command('ZMSCORE', settings.keys.revokeLog, ...logMembersOf(id, decode())).then(
+      (positions) => (positions as (string | null)[]).some(applies),
+      (error: unknown) => {
+        logger.error(`Cannot read the expired revokes, so task ${id} may run despite one: ${errorMessage(error)}`);
+        return false;
+      },
+    );
+  }
+
+  get #marginMs(): number {
+    return revokeMarginMs(this.#options.config.workerRevokeExpires);
+  }
+
   /** Call this after new revokes have been stored. @param ids - the task ids among them. */
   stored(ids: readonly string[]): void {
     for (const id of ids) this.#unread.set(id, this.#reads);
+    this.#latestMs = Math.max(this.#latestMs, Date.now());
     this.#searchInBackground();
   }
 
@@ -150,6 +199,7 @@ export class QueuedRevokes {
       revokes: new Map(revokes.map(({ member, position }) => [member, position])),
       checks: new Map(queues.map((queue, i) => [queue, checks[i] ?? 0])),
     };
+    this.#latestMs = Math.max(this.#latestMs, Math.max(revokes.at(-1)?.position ?? 0, ...checks) / 1000);
     for (const [id, before] of this.#unread) if (before < number) this.#unread.delete(id);
     return this.#unchecked;
   }
@@ -159,6 +209,12 @@ export class QueuedRevokes {
     return logMembersOf(id, envelope).some((member) =>
       isUncheckedFor(envelope, revokes.get(member) ?? 0, checks.get(queue) ?? 0, workerRevokeExpires),
     );
+  }
+
+  /** Returns true if a message has no send time, and one of these revokes has the id of a later step. */
+  #leadsToRevoked({ revokes, checks }: Unchecked, envelope: Envelope, queue: string): boolean {
+    if (revokes.size === 0 || sentAtMs(tagOf(envelope)) !== null) return false;
+    return laterStepsOf(envelope).some((id) => (revokes.get(id) ?? 0) > (checks.get(queue) ?? 0));
   }
 
   #searchInBackground(): void {
@@ -216,7 +272,8 @@ export class QueuedRevokes {
   /** Returns the delivery tags of the messages that the revokes apply to. */
   async #search(unchecked: Unchecked, queues: readonly string[], lock: string): Promise<string[]> {
     const { redis, settings, signal } = this.#options;
-    const terms = new Set(Array.from(unchecked.revokes.keys(), (member) => literalPartOf(searchNameOf(member))));
+    const names = Array.from(unchecked.revokes.keys(), (member) => literalPartOf(searchNameOf(member)));
+    const terms = new Set(names.flatMap((name) => [name, ...inBase64(name)]));
     const onProgress = (): void => {
       signal.throwIfAborted();
       redis.command('PEXPIRE', lock, LOCK_MS).catch(() => undefined);
@@ -228,13 +285,14 @@ export class QueuedRevokes {
     // searched before the lists.
     for (const places of [['held', 'parked', 'limited'] as const, LIVE_PLACES]) {
       for await (const { taskId, envelope, queue, place } of new Places(redis, settings).scan({ ...filter, places })) {
+        if (this.#leadsToRevoked(unchecked, envelope, queue)) tags.add(BEFORE + tagOf(envelope));
         if (!this.#matches(unchecked, taskId, envelope, queue)) continue;
         tags.add(tagOf(envelope));
         if (isDeferred(place) && taskId !== null) deferred.add(taskId);
       }
     }
     this.#options.foundDeferred([...deferred]);
-    tags.delete('');
+    for (const untagged of ['', BEFORE]) tags.delete(untagged);
     return [...tags];
   }
 

@@ -13,6 +13,7 @@ import type { RerunMessage, RerunSource } from '../../features/history/scripts.t
 import { decodeEnvelope, encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { CALL_HEADER, RERUN_HEADER } from '../../protocol/origin.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
+import { CANVAS_AT } from '../../protocol/canvas-time.ts';
 import { SENT_AT } from '../../protocol/sent-at.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
 import { FAILURE, PENDING, READY_STATES, RETRY } from '../../protocol/states.ts';
@@ -344,7 +345,8 @@ function rerunMessage(
   const { [SENT_AT]: _sentAt, [CALL_HEADER]: _call, redelivered: _inHeaders, ...headers } = envelope.headers;
   const { redelivered: _inInfo, ...info } = deliveryInfoOf(envelope);
   // The failed message may still be in `unacked` under its delivery tag, so the rerun needs another one.
-  const properties = { ...envelope.properties, delivery_info: info, delivery_tag: newDeliveryTag() };
+  const { [CANVAS_AT]: _canvasAt, ...kept } = envelope.properties;
+  const properties = { ...kept, delivery_info: info, delivery_tag: newDeliveryTag() };
   const step = priorityStep(envelope.properties['priority'], prioritySteps);
   return {
     source,

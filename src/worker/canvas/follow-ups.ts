@@ -17,7 +17,7 @@ import { countFailed, countPart } from '../../canvas/follow-ups/chord-parts.ts';
 import { isFollowed, sendFollowers } from '../../canvas/follow-ups/followers.ts';
 import { callErrbacks } from '../../canvas/follow-ups/errbacks.ts';
 import type { FollowUpPorts, Failed, HeaderTask } from '../../canvas/follow-ups/ports.ts';
-import { runInTaskContext } from './send-in-context.ts';
+import { runInCanvas } from './send-in-context.ts';
 
 export interface FollowUps {
   /**
@@ -57,7 +57,7 @@ export function hasNoFailureFollowUps(embed: TaskEmbed): boolean {
 
 export function followUps(ports: FollowUpPorts): FollowUps {
   const inTask = (request: Request, children: Children, work: () => Promise<void>): Promise<Children> =>
-    runInTaskContext(
+    runInCanvas(
       request,
       ports.runtime,
       async (context) => {

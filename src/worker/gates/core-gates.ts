@@ -1,5 +1,8 @@
 /** The gates that every task has: revokes, expiry, ETA, `rate_limit` and the limit on crashes. */
 import type { Delivery } from '../../broker/holding/delivery.ts';
+import { CANVAS_AT } from '../../protocol/canvas-time.ts';
+import type { Envelope } from '../../protocol/envelope.ts';
+import { hasNoFailureFollowUps, hasNoFollowUps } from '../canvas/follow-ups.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 import { ReceivedReporter } from '../reporting/task-received.ts';
 import { LATER, type GateResult } from '../request/gate-result.ts';
@@ -33,6 +36,25 @@ export class CoreGates {
     this.#arrivals.discarded(request, reason);
     this.discard(request, reason);
     return LATER;
+  }
+
+  /** Marks a step as revoked if its canvas was sent before an expired revoke, and passes the time of the canvas on. */
+  checkCanvas(request: Request): GateResult {
+    const { id, headers, delivery, envelope, body } = request;
+    const revokes = this.#ports.state.queuedRevokes;
+    const isLater = headers.parentId !== null;
+    if (revokes === undefined || (!isLater && hasNoFollowUps(body.embed) && hasNoFailureFollowUps(body.embed)))
+      return true;
+    const decode = (): Envelope => delivery.decode();
+    const time = revokes.canvasTimeOf(envelope, decode, delivery.queue);
+    if (time === undefined) return true;
+    request.envelope = { properties: { ...envelope.properties, [CANVAS_AT]: time } };
+    const checking = isLater && revokes.hasStep(id, decode, time);
+    if (checking === false) return true;
+    return checking.then((isRevoked) => {
+      request.isRevoked ||= isRevoked;
+      return true;
+    });
   }
 
   checkBeforeStart(request: Request): GateResult {

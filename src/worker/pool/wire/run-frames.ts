@@ -1,4 +1,5 @@
 /** Builds the frame heads that the pool sends to a child to start a run and to call its hooks. */
+import { canvasTimeIn } from '../../../protocol/canvas-time.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import { withForwarded } from '../../../protocol/forwarding.ts';
 import { describeError } from '../../../tasks/outcome/failure.ts';
@@ -18,12 +19,14 @@ export class RunHeads {
    */
   of(request: Request, soft: number | null, hasHooks: boolean): string {
     const { queue } = request.delivery;
-    if (soft !== null || hasHooks || request.body.isRewritten) {
+    const canvasAt = canvasTimeIn(request.envelope.properties);
+    if (soft !== null || hasHooks || request.body.isRewritten || canvasAt !== undefined) {
       const head: RunHead = {
         queue,
         ...(soft === null ? {} : { soft }),
         ...(hasHooks ? { hooks: true } : {}),
         ...(request.body.isRewritten ? { adopted: adoptedOf(request) } : {}),
+        ...(canvasAt === undefined ? {} : { canvasAt }),
       };
       return dumps(head);
     }

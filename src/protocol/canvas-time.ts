@@ -1,0 +1,58 @@
+/**
+ * Passes the time at which a canvas was sent on to its later steps. A revoke expires, so that its id can be used again,
+ * but it applies to a canvas that existed then, however late the step comes. Celery has no counterpart.
+ *
+ * A message's delivery tag has its send time. That stands for the time of its canvas until the difference can matter:
+ * once a worker knows of a revoke, or after a long wait or run. So most messages never have the property.
+ */
+
+/** The envelope's property, in Unix milliseconds. 0 means before every revoke that Redis remembers. */
+export const CANVAS_AT = 'celeriac_canvas_at';
+
+/** A property of a task's context, so that the app's copy of the package sees it. */
+const CONTINUES = Symbol.for('celeriac.continuesCanvas');
+
+interface Run {
+  readonly request: { readonly properties: Readonly<Record<string, unknown>> };
+  [CONTINUES]?: { readonly startedAtMs: number | null };
+}
+
+/** Returns the time in a message's property, if it has one. */
+export function canvasTimeIn(properties: Readonly<Record<string, unknown>>): number | undefined {
+  const time = properties[CANVAS_AT];
+  return typeof time === 'number' ? time : undefined;
+}
+
+/**
+ * Returns for how long after a revoke a canvas still counts as sent before it. This allows for clocks that differ, and
+ * for a time that is only that of a later step. No program can use the id again so soon.
+ */
+export function revokeMarginMs(revokeExpiresSeconds: number): number {
+  return (revokeExpiresSeconds * 1000) / 2;
+}
+
+/**
+ * Makes the messages that a run sends from now on steps of its canvas. A handler's own calls are new ones.
+ * @param startedAtMs - stands for the send time of a message from Python, which has none
+ */
+export function continueCanvas(run: Run, startedAtMs: number | null = null): void {
+  run[CONTINUES] = { startedAtMs };
+}
+
+/**
+ * Returns the property for a message that `run` sends, if it needs one.
+ * @param sentAtMs - reads the time in a delivery tag
+ */
+export function inheritedCanvasTime(
+  run: Run | undefined,
+  revokeExpiresSeconds: number,
+  sentAtMs: (tag: unknown) => number | null,
+): { readonly [CANVAS_AT]: number } | undefined {
+  if (run?.[CONTINUES] === undefined) return undefined;
+  const { properties } = run.request;
+  const given = canvasTimeIn(properties);
+  if (given !== undefined) return { [CANVAS_AT]: given };
+  const time = sentAtMs(properties['delivery_tag']) ?? run[CONTINUES].startedAtMs;
+  const isOld = time !== null && Date.now() - time > revokeMarginMs(revokeExpiresSeconds) / 2;
+  return isOld ? { [CANVAS_AT]: time } : undefined;
+}
