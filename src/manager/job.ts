@@ -89,6 +89,8 @@ export interface Job {
   readonly resumedAt: string | null;
   /** Id of the new job that continues this job after it was resumed. */
   readonly resumedAs: string | null;
+  /** Set if the job in `resumedAs` runs from the beginning, because this job was restarted before it had finished. */
+  readonly replacedByRestart?: true;
   /** Id of the most recent job that restarted this job after it had finished. */
   readonly restartedAs: string | null;
   /**
@@ -161,6 +163,7 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
     resumedFrom: textOrNull(meta?.resumed_from),
     resumedAt: textOrNull(meta?.resumed_at),
     resumedAs: record?.resumedAs ?? null,
+    ...(record?.restarts === true && { replacedByRestart: true }),
     restartedAs: record?.restartedAs ?? null,
     isPauseRequested: status === 'running' && (stored.isFlagged || meta?.paused === true),
     worker: status === 'running' ? (record?.worker ?? null) : null,

@@ -416,6 +416,11 @@ export class JobManager {
     return this.#read('the counts of jobs', ({ list }) => list.counts());
   }
 
+  /** Unlike a list, this starts no scan for unlisted jobs, so the console's overview can poll it. @internal */
+  async countAwaitingValue(): Promise<number> {
+    return this.#read('the counts of jobs', ({ list }) => list.countAwaitingValue());
+  }
+
   /**
    * Starts background maintenance, which keeps the job index up to date and fails jobs whose worker died. It runs until
    * `close` is called. Long-running servers should call this, but short scripts do not need to.

@@ -96,6 +96,9 @@ export function Action(props: ActionProps) {
       const outcome = await work(values);
       show({ isError: (outcome.refused?.length ?? 0) > 0, outcome });
       onSuccess?.();
+    } catch (error) {
+      if (!(error instanceof TooLate)) throw error;
+      showError(error);
     } finally {
       setBusy(false);
     }
@@ -133,6 +136,13 @@ export function Action(props: ActionProps) {
     </button>
   );
 }
+
+/** Says in the bar of a selection why it offers nothing. A row or page simply has no buttons. */
+export const NoAction = ({ children }: { children: string }) =>
+  useContext(OnSuccess) === null ? null : <span class="quiet">{children}</span>;
+
+/** Thrown by an action that has found nothing left to do. Its dialog closes, because no other input would help. */
+export class TooLate extends Error {}
 
 const messageOf = (error: unknown): string => (error as Error).message;
 const showError = (error: unknown): void => show({ isError: true, outcome: { message: messageOf(error) } });

@@ -94,6 +94,7 @@ const TONES: Readonly<Record<string, string>> = {
   unknown: 'warn',
   silent: 'warn',
   retry: 'warn',
+  pausing: 'warn',
   paused: 'warn',
   waiting: 'warn',
   rejected: 'warn',

@@ -1,28 +1,63 @@
 /** Parts that the list of jobs and a job's page share. */
 import type { Job } from '../documents.ts';
 import { absolute, shortId } from '../format.ts';
-import type { Route } from '../route.ts';
+import { link, type Route } from '../route.ts';
 import { State } from './basics.tsx';
 
 export const labelOfJob = ({ job_id, task_name }: Job): string => `${task_name ?? 'job'} ${shortId(job_id)}`;
 
 const isWaiting = ({ status, waiting }: Job): boolean => status === 'running' && waiting != null;
 
-/** A job that waits has the status `running`, but no worker runs it. */
-export const JobState = ({ job }: { job: Job }) => <State of={isWaiting(job) ? 'waiting' : job.status} />;
+/** Returns the job's status, told apart further where one status covers several situations. */
+export function stateOfJob(job: Job): string {
+  if (job.pause_requested) return 'pausing';
+  if (job.status === 'resumed' && job.replaced_by_restart) return 'restarted';
+  return isWaiting(job) ? 'waiting' : job.status;
+}
+
+export const JobState = ({ job }: { job: Job }) => <State of={stateOfJob(job)} />;
+
+/** Returns the jobs that have taken over from this one, each with the verb that is true of it. */
+export function successorsOf({ resumed_as, restarted_as, replaced_by_restart }: Job): { verb: string; id: string }[] {
+  return [
+    { verb: replaced_by_restart ? 'restarted' : 'resumed', id: resumed_as },
+    { verb: 'restarted', id: restarted_as },
+  ].flatMap(({ verb, id }) => (id === null ? [] : { verb, id }));
+}
+
+export const successorSentences = (job: Job) =>
+  successorsOf(job).map(({ verb, id }) => (
+    <>
+      It was {verb} as <JobLink id={id} />.{' '}
+    </>
+  ));
+
+export const JobLink = ({ id }: { id: string }) => (
+  <a href={link('jobs', id)}>
+    job <span class="id">{shortId(id)}</span>
+  </a>
+);
 
 const WAITS = { call: 'Waits for a task', sleep: 'Sleeps', value: 'Waits for a value' };
 
-/**
- * Says what a job waits for, or returns null if it does not wait. Of several steps, it names one that a list was filtered
- * by. A wait for a value comes first, because somebody has to act on it.
- */
-export function waitText(job: Job, { waits_for: kind, waiting_step: name }: Route['params'] = {}): string | null {
+/** Says what a job waits for, or returns null if it does not wait. */
+export function waitText(job: Job, filter?: Route['params']): string | null {
   if (!isWaiting(job) || job.waiting == null) return null;
-  const { steps, until: due } = job.waiting;
+  const { steps, until } = job.waiting;
+  return stepsText(steps, filter) ?? `Waits to run again${until === null ? '' : ` at ${absolute(until)}`}`;
+}
+
+/**
+ * Describes waiting steps, or returns null if there are none. Of several, it names one that a list was filtered by. A wait
+ * for a value comes first, because somebody has to act on it.
+ */
+export function stepsText(
+  steps: NonNullable<Job['waiting']>['steps'],
+  { waits_for: kind, waiting_step: name }: Route['params'] = {},
+): string | null {
   const matching = steps.filter((step) => step.kind === (kind ?? step.kind) && step.name === (name ?? step.name));
   const first = matching.find((step) => step.kind === 'value') ?? matching[0] ?? steps[0];
-  if (first === undefined) return `Waits to run again${due === null ? '' : ` at ${absolute(due)}`}`;
+  if (first === undefined) return null;
   const until =
     first.until === null ? '' : `${first.kind === 'sleep' ? '' : ', at most'} until ${absolute(first.until)}`;
   const more = steps.length === 1 ? '' : `. ${steps.length === 2 ? 'Another step waits' : 'Other steps wait'} too`;

@@ -113,9 +113,9 @@ export function JobSteps({ job, childJobs }: { job: Job; childJobs: readonly str
 const isFailedCall = ({ step }: StepRow): boolean => step.state === 'failed' && step.task_id !== undefined;
 
 function Remarks({ row: { step, state }, childJobs }: { row: StepRow; childJobs: readonly string[] }) {
-  const { kind, until, attempts, retry_at: retryAt, task_id: child } = step;
-  const deadline = state === 'waiting' && until != null && `until ${absolute(until)}`;
-  const wait = kind === 'value' ? 'wait for a value' : kind === 'sleep' && 'sleep';
+  const { kind, until, attempts, retry_at: retryAt, task_id: child, has_value: hasValue } = step;
+  const deadline = state === 'waiting' && !hasValue && until != null && `until ${absolute(until)}`;
+  const wait = hasValue ? 'has its value' : kind === 'value' ? 'wait for a value' : kind === 'sleep' && 'sleep';
   const retry =
     state === 'waiting' && retryAt !== undefined && `attempt ${count(attempts + 1)} at ${absolute(retryAt)}`;
   const remarks = [wait, deadline, retry || (attempts > 1 && `${count(attempts)} attempts`)]

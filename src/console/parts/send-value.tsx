@@ -14,7 +14,10 @@ const ARGUMENTS_EVERY_MS = 60_000;
 /** Returns the names of the job's steps that wait for a value. */
 export function awaitedValues({ status, steps, waiting }: Job): string[] {
   if (!['pending', 'running', 'paused'].includes(status)) return [];
-  const waits = [...steps.filter(({ state }) => state === 'running'), ...(waiting?.steps ?? [])];
+  const waits = [
+    ...steps.filter(({ state, has_value }) => state === 'running' && !has_value),
+    ...(waiting?.steps ?? []),
+  ];
   return [...new Set(waits.flatMap(({ kind, name }) => (kind === 'value' ? name : [])))];
 }
 

@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import type { Task } from '../documents.ts';
 import { duration, pluralize } from '../format.ts';
+import { NoAction } from './action.tsx';
 import { RelativeTime, State } from './basics.tsx';
 import { Menu } from './menu.tsx';
 import { canRerun, Rerun, RerunSelected } from './rerun-actions.tsx';
@@ -71,7 +72,7 @@ function SelectionActions({ tasks }: { tasks: readonly Task[] }) {
     <>
       {failed.length > 0 && <RerunSelected tasks={failed} />}
       {open.length > 0 && <Revoke on={pluralize(open.length, 'task')} choice={{ ids: open }} />}
-      {failed.length + open.length === 0 && <span class="quiet">These tasks have ended, and none can run again.</span>}
+      {failed.length + open.length === 0 && <NoAction>These tasks have ended, and none can run again.</NoAction>}
     </>
   );
 }

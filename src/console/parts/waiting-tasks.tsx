@@ -4,8 +4,10 @@ import { query, useApi } from '../api.ts';
 import type { Api, WaitingTask } from '../documents.ts';
 import { count, pluralize } from '../format.ts';
 import { link, type Route } from '../route.ts';
+import { NoAction } from './action.tsx';
 import { Card, Loaded, RelativeTime, State, Unknown } from './basics.tsx';
 import { Shortfall } from './count.tsx';
+import { stepsText } from './job-parts.tsx';
 import { Menu } from './menu.tsx';
 import { QueueLink } from './queue-parts.tsx';
 import { Scope } from './scope.tsx';
@@ -112,8 +114,8 @@ function WaitingTable({ tasks, empty }: { tasks: readonly WaitingTask[]; empty: 
       columns={[
         {
           title: 'State',
-          cell: ({ state, is_revoked, is_expired }) => (
-            <State of={is_revoked ? 'revoked' : is_expired ? 'expired' : state} />
+          cell: ({ state, is_revoked, is_expired, waiting_steps }) => (
+            <State of={is_revoked ? 'revoked' : is_expired ? 'expired' : waiting_steps ? 'suspended' : state} />
           ),
         },
         {
@@ -147,7 +149,18 @@ function WaitingTable({ tasks, empty }: { tasks: readonly WaitingTask[]; empty: 
 }
 
 function WaitsFor({
-  task: { state, queue, eta, ahead, worker, is_in_worker, is_worker_lost, is_revoked, is_expired },
+  task: {
+    state,
+    queue,
+    eta,
+    ahead,
+    worker,
+    is_in_worker,
+    is_worker_lost,
+    is_revoked,
+    is_expired,
+    waiting_steps: steps,
+  },
 }: {
   task: WaitingTask;
 }) {
@@ -162,6 +175,8 @@ function WaitsFor({
         </div>
       </>
     );
+  if (steps !== undefined)
+    return <div class="lines aside">{stepsText(steps)?.replace(/^Waits for /u, '') ?? 'a worker'}</div>;
   // The list knows only where a message is. The task's page asks the workers whether it lacks a slot or a token.
   if (state === 'limited') return <>a limit or its turn</>;
   if (state === 'reserved') return <>{worker ?? 'its worker'} to start it</>;
@@ -182,7 +197,7 @@ function WaitingActions({ tasks, on }: { tasks: readonly WaitingTask[]; on: stri
   const open = tasks.flatMap(({ id, queue, is_revoked, is_expired }) =>
     id === null || is_revoked || is_expired ? [] : [{ id, queue }],
   );
-  if (open.length === 0) return null;
+  if (open.length === 0) return <NoAction>These messages are revoked, expired or unreadable.</NoAction>;
   return (
     <Menu on={on}>
       {tasks.every(({ can_start }) => can_start) && (

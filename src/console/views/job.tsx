@@ -1,13 +1,16 @@
 /** A job's page: where the job stands, its steps, and then its details. Cards without content are left out. */
+import { useContext } from 'preact/hooks';
 import { path, useApi } from '../api.ts';
-import type { Api, Job } from '../documents.ts';
+import type { Api, Job, Whereabouts } from '../documents.ts';
 import { absolute, duration, formatValue, shortId } from '../format.ts';
+import { Caller } from '../parts/action.tsx';
 import { Card, Code, DetailList, Loaded, Page, RelativeTime } from '../parts/basics.tsx';
 import { canResume, JobActions } from '../parts/job-actions.tsx';
-import { JobState, labelOfJob, Progress, waitText } from '../parts/job-parts.tsx';
+import { JobLink, JobState, labelOfJob, Progress, successorSentences, waitText } from '../parts/job-parts.tsx';
 import { JobSteps } from '../parts/job-steps.tsx';
 import { Scope } from '../parts/scope.tsx';
 import { isEmpty } from '../parts/task-link.tsx';
+import { Explanation, remediesOf, SEARCH_EVERY_MS } from '../parts/whereabouts.tsx';
 import { link, type Route } from '../route.ts';
 import { hasError } from '../step-rows.ts';
 
@@ -25,6 +28,10 @@ export function JobView({ id }: Route) {
   const links = useApi<Api<'JobLinksDocument'>>(path`jobs/${id}/links`, LINKS_EVERY_MS, children).data;
   const checkpoint = useApi<Api<'CheckpointDocument'>>(path`jobs/${id}/checkpoint`, 3 * LIVE_MS, job?.status);
   const log = useApi<Api<'LogDocument'>>(`${path`jobs/${id}/logs`}?tail=${MAX_LOG_LINES + 1}`, 2 * LIVE_MS);
+  // The answer names queues, workers and the tasks of others, which the role `user` may not see.
+  const asksWhy = useContext(Caller).role !== 'user' && job !== undefined && needsWorker(job);
+  const search = useApi<Whereabouts>(asksWhy ? path`tasks/${id}/why` : null, SEARCH_EVERY_MS, job?.status);
+  const why = search.isStale ? undefined : search.data;
   if (job === undefined)
     return (
       <Page title="Job">
@@ -44,14 +51,23 @@ export function JobView({ id }: Route) {
           <JobState job={job} /> {durationOf(job)} <Scope of={job.scope} />
         </>
       }
-      actions={<JobActions jobs={[job]} on={labelOfJob(job)} hasSavedNothing={hasSavedNothing} />}
+      actions={
+        <>
+          {why && remediesOf(why, labelOfJob(job))}
+          <JobActions jobs={[job]} on={labelOfJob(job)} hasSavedNothing={hasSavedNothing} />
+        </>
+      }
     >
       {job.error && (
         <p class="explanation">
           <code class="bad">{`${job.error.type}: ${job.error.message}`}</code>
         </p>
       )}
-      <Explanation job={job} hasSavedNothing={hasSavedNothing && checkpoint.data !== undefined} />
+      {why === undefined ? (
+        <Situation job={job} hasSavedNothing={hasSavedNothing && checkpoint.data !== undefined} />
+      ) : (
+        <Explanation why={why} noun="job" />
+      )}
       <JobSteps key={id} job={job} childJobs={links?.child_job_ids ?? []} />
       <Card title="Details">
         <DetailList
@@ -65,7 +81,9 @@ export function JobView({ id }: Route) {
             'Start version': job.start_version,
             Worker: job.worker,
             Created: job.created_at && <RelativeTime time={job.created_at} />,
-            Resumes: jobLink(job.resumed_from),
+            [job.resumed_from === null ? 'Restarts' : 'Resumes']: job.original_job_id && (
+              <JobLink id={job.original_job_id} />
+            ),
             Result: job.result === null ? null : <code>{formatValue(job.result)}</code>,
           }}
         />
@@ -92,9 +110,13 @@ export function JobView({ id }: Route) {
   );
 }
 
+/** True if the job is ready to run, so that only a search can tell why no worker runs it. */
+const needsWorker = ({ status, waiting }: Job): boolean =>
+  status === 'pending' || (waiting?.steps.length === 0 && !(Date.parse(waiting.until ?? '') > Date.now()));
+
 /** Says what the job waits for, or how it goes on. */
-function Explanation({ job, hasSavedNothing }: { job: Job; hasSavedNothing: boolean }) {
-  const { status, steps, resumed_as, restarted_as, pause_requested, eta, error } = job;
+function Situation({ job, hasSavedNothing }: { job: Job; hasSavedNothing: boolean }) {
+  const { status, steps, pause_requested, eta, error } = job;
   const wait = waitText(job);
   const advice = hasSavedNothing
     ? 'It has saved no steps and no checkpoint, so a resume starts it from the top.'
@@ -104,11 +126,11 @@ function Explanation({ job, hasSavedNothing }: { job: Job; hasSavedNothing: bool
   const sentences = [
     failed && `It failed in step "${failed.name}".`,
     wait !== null && `${wait}.`,
+    status === 'pending' && 'It waits for a worker to start it.',
     status === 'scheduled' && eta !== null && `It starts at ${absolute(eta)}.`,
-    pause_requested && 'It stops at its next pause point.',
+    pause_requested && 'A pause is requested. It stops at its next pause point.',
     canResume(job) && advice,
-    resumed_as !== null && <>It was resumed as {jobLink(resumed_as)}.</>,
-    restarted_as !== null && <>It was restarted as {jobLink(restarted_as)}.</>,
+    ...successorSentences(job),
   ].filter(Boolean);
   return sentences.length === 0 ? null : <p class="explanation">{sentences.map((each) => [each, ' '])}</p>;
 }
@@ -127,8 +149,6 @@ function ParentLink({ id, is_job: isJob }: NonNullable<Api<'JobLinksDocument'>['
     </a>
   );
 }
-
-const jobLink = (id: string | null) => (id === null ? null : <a href={link('jobs', id)}>{id}</a>);
 
 const argumentText = (text: string | null | undefined) => (text == null || isEmpty(text) ? null : <code>{text}</code>);
 

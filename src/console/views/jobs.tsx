@@ -5,7 +5,7 @@ import { Loaded, Page, RelativeTime } from '../parts/basics.tsx';
 import { optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
 import { JobActions } from '../parts/job-actions.tsx';
 import { JobArguments } from '../parts/job-arguments.tsx';
-import { JobState, labelOfJob, Progress, waitText } from '../parts/job-parts.tsx';
+import { JobLink, JobState, labelOfJob, Progress, successorsOf, waitText } from '../parts/job-parts.tsx';
 import { SettingLink } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
 import { link, type Route } from '../route.ts';
@@ -78,7 +78,15 @@ export function Jobs({ params }: Route) {
                   {
                     title: 'Progress',
                     kind: 'wide',
-                    cell: (job) => <Progress job={job} note={waitText(job, params)} />,
+                    cell: (job) => {
+                      const next = successorsOf(job).at(-1);
+                      if (next === undefined) return <Progress job={job} note={waitText(job, params)} />;
+                      return (
+                        <>
+                          {next.verb} as <JobLink id={next.id} />
+                        </>
+                      );
+                    },
                   },
                   { title: 'Owner', cell: ({ user_id }) => user_id ?? '–' },
                   {

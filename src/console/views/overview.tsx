@@ -2,7 +2,7 @@ import { useContext, useRef } from 'preact/hooks';
 import { query, useApi } from '../api.ts';
 import type { Api, Counts, Queue, Worker } from '../documents.ts';
 import { bytes, count, pluralize, duration } from '../format.ts';
-import { Card, Empty, Loaded, Page, RelativeTime, State } from '../parts/basics.tsx';
+import { Card, Empty, Loaded, Page, RelativeTime, State, Steady } from '../parts/basics.tsx';
 import { Health, useConditions, Verdict } from '../parts/conditions.tsx';
 import { Count, CountFigure, counting, Figure } from '../parts/count.tsx';
 import { Chart, type Series } from '../parts/chart.tsx';
@@ -147,6 +147,7 @@ function Totals({ counts }: { counts: Counts }) {
 }
 
 function Present({ queues, workers }: { queues: Queue[] | undefined; workers: Worker[] | undefined }) {
+  const approvals = useApi<Api<'ApprovalCount'>>('cluster/approvals', 10_000).data?.count ?? 0;
   return (
     <div class="figures">
       <CountFigure label="Waiting now" of={queues && sum(queues.map(waitingIn))} href={waitingLink(undefined, 'due')} />
@@ -155,6 +156,11 @@ function Present({ queues, workers }: { queues: Queue[] | undefined; workers: Wo
         of={workers && sum(workers.map(({ running }) => running))}
         href={link('running')}
       />
+      <Steady>
+        {approvals > 0 && (
+          <CountFigure label="Jobs that wait for a value" of={approvals} href={link('jobs', { waits_for: 'value' })} />
+        )}
+      </Steady>
       <Memory />
     </div>
   );

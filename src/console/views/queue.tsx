@@ -75,7 +75,7 @@ export function QueueView({ id: name, params }: Route) {
                     Paused: queue.paused_since && <RelativeTime time={queue.paused_since} />,
                     Queued: <WaitingCount queue={queue} state="queued" />,
                     Limited: <WaitingCount queue={queue} state="limited" />,
-                    Scheduled: <WaitingCount queue={queue} state="scheduled" />,
+                    'Scheduled or suspended': <WaitingCount queue={queue} state="scheduled" />,
                     Reserved: <WaitingCount queue={queue} state="reserved" />,
                     'Dead letters': <Count of={queue.dead_letters} href={link('dead-letters', { queue: name })} />,
                   }}

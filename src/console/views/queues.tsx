@@ -76,7 +76,7 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
         },
         waiting('Queued', 'queued'),
         waiting('Limited', 'limited'),
-        waiting('Scheduled', 'scheduled'),
+        waiting('Scheduled or suspended', 'scheduled'),
         waiting('Reserved', 'reserved'),
         {
           title: 'Dead letters',

@@ -1,7 +1,7 @@
 import { path, post, query, useApi } from '../api.ts';
 import type { ActionResult, Api, Schedule } from '../documents.ts';
 import { count, duration, pluralize } from '../format.ts';
-import { Action, forEach } from '../parts/action.tsx';
+import { Action, forEach, NoAction } from '../parts/action.tsx';
 import { Card, Empty, Loaded, Page, RelativeTime, State, Unknown } from '../parts/basics.tsx';
 import { TextFilter } from '../parts/filters.tsx';
 import { Menu } from '../parts/menu.tsx';
@@ -170,9 +170,16 @@ function EntryActions({ entries, on }: { entries: readonly Schedule[]; on: strin
       linkTo: () => link('schedules'),
     });
   const canDisable = entries.every(({ can_disable }) => can_disable);
+  const canRun = entries.every(({ can_run }) => can_run);
+  if (!canRun && !canDisable)
+    return (
+      <NoAction>
+        The manager does not know the arguments of all these entries, and can disable only those of redbeat.
+      </NoAction>
+    );
   return (
     <Menu on={on}>
-      {entries.every(({ can_run }) => can_run) && (
+      {canRun && (
         <Action
           label="Run now"
           on={on}

@@ -1,28 +1,27 @@
 import type { ComponentChildren } from 'preact';
-import { path, post, useApi } from '../api.ts';
+import { path, useApi } from '../api.ts';
 import type { Api, Job, Task, Whereabouts } from '../documents.ts';
 import { pluralize } from '../format.ts';
-import { Action } from '../parts/action.tsx';
 import { Card, Code, DetailList, Loaded, Page, State, Unknown } from '../parts/basics.tsx';
 import { Canvas } from '../parts/canvas.tsx';
 import { linkToTasks } from '../parts/count.tsx';
 import { Unknowns } from '../parts/coverage.tsx';
 import { canResume, Restart, Resume } from '../parts/job-actions.tsx';
+import { successorSentences } from '../parts/job-parts.tsx';
 import { Menu } from '../parts/menu.tsx';
 import { QueueLink } from '../parts/queue-parts.tsx';
-import { canRerun, Requeue, Rerun } from '../parts/rerun-actions.tsx';
+import { canRerun, Rerun } from '../parts/rerun-actions.tsx';
 import { Scope } from '../parts/scope.tsx';
 import { SendTask } from '../parts/send-task.tsx';
-import { Advice, Sentence } from '../parts/sentence.tsx';
-import { isRevocable, Reschedule, Revoke, RevokeLost, RevokeWaiting, StartNow } from '../parts/task-actions.tsx';
+import { Sentence } from '../parts/sentence.tsx';
+import { isRevocable, Revoke, RevokeLost, RevokeWaiting } from '../parts/task-actions.tsx';
 import { isEmpty, TaskLink } from '../parts/task-link.tsx';
 import { linksOf } from '../parts/task-phrases.ts';
 import { durationOf, Timeline } from '../parts/timeline.tsx';
+import { Explanation, remediesOf, SEARCH_EVERY_MS } from '../parts/whereabouts.tsx';
 import { link, type Route } from '../route.ts';
 import { useSteady } from '../steady.ts';
 
-/** The routes `why` and `workflow` scan the queues in Redis for messages, so they are polled rarely. */
-const SEARCH_EVERY_MS = 15_000;
 const MAX_BLOCKING_SHOWN = 10;
 const LOST_PART_ADVICE =
   'Its chord cannot succeed, because the lost message had its body. Revoke this task to end the chord, so that a caller ' +
@@ -53,7 +52,7 @@ export function TaskView({ id }: Route) {
   const { data, error } = state === 'LOST' ? related : state === 'FAILURE' ? recorded : why;
   // This route answers for any task with a stored state, but only a job has a time of creation.
   const hasFailed = state === 'FAILURE' || state === 'LOST';
-  const stored = useApi<Job>(hasFailed ? path`jobs/${id}` : null, SEARCH_EVERY_MS);
+  const stored = useApi<Job>(hasFailed || why.data?.resumed_as ? path`jobs/${id}` : null, SEARCH_EVERY_MS);
   const job = stored.data?.created_at == null ? undefined : stored.data;
   const isKnown = state !== null && (data ?? error) && (!hasFailed || (stored.data ?? stored.error));
   const [main, ...others] = isKnown ? actionsOf({ id, name, state, queue, task, job, isLostPart, why: why.data }) : [];
@@ -85,11 +84,12 @@ export function TaskView({ id }: Route) {
       {why.data === undefined ? (
         <p class={why.error ? 'quiet' : 'quiet loading'}>{why.error?.message ?? 'Looking for the task…'}</p>
       ) : (
-        <Explanation why={why.data} workflow={workflow} />
+        (job === undefined || why.data.resumed_as === null) && <Explanation why={why.data} workflow={workflow} />
       )}
       {job !== undefined && (
         <p class="explanation">
-          It is a job. <a href={link('jobs', id)}>Open the job</a>
+          It is a job. {successorSentences(job)}
+          <a href={link('jobs', id)}>Open the job</a>
         </p>
       )}
       {isLostPart && <p class="hint">{LOST_PART_ADVICE}</p>}
@@ -133,25 +133,6 @@ export function TaskView({ id }: Route) {
   );
 }
 
-/** Says where the task is and what it waits for. The header has its name and its outcome. */
-function Explanation({ why, workflow }: { why: Whereabouts; workflow: Api<'WorkflowDocument'> | undefined }) {
-  const { task_id: id, task_name: name, summary, place, resumed_as, note } = why;
-  if (place === 'ended' && resumed_as === null)
-    return note === null || why.reason === 'stored' ? null : (
-      <p class="explanation">
-        <Advice>{note}</Advice>
-      </p>
-    );
-  const text = summary.replace(`Task ${name === null ? id : `${name}[${id}]`}`, 'This task');
-  const counts = why.counts.map((each) => ({ ...each, at: each.at + text.length - summary.length }));
-  return (
-    <p class="explanation">
-      <Sentence links={linksOf(counts, { why, workflow })}>{text}</Sentence> {why.task_state === 'UNKNOWN' && note}{' '}
-      {nextStepOf(why)}
-    </p>
-  );
-}
-
 interface Situation {
   readonly id: string;
   readonly name: string;
@@ -159,7 +140,7 @@ interface Situation {
   readonly queue: string | null;
   readonly task: Task | undefined;
   readonly why: Whereabouts | undefined;
-  /** Set if the task is a job that has failed or was lost. */
+  /** Set if the task is a job that has failed, was lost or was resumed. */
   readonly job: Job | undefined;
   /** True if the task was lost, and a chord still waits for it. */
   readonly isLostPart: boolean;
@@ -189,19 +170,6 @@ function actionsOf({ id, name, state, queue, task, job, why, isLostPart }: Situa
   return [...(why === undefined ? [] : remediesOf(why, name)), revoke];
 }
 
-/** Returns the actions that end the task's wait. */
-function remediesOf(
-  { task_id: id, waits_for: waitsFor, queue, place, worker, waiting_steps: steps }: Whereabouts,
-  on: string,
-): ComponentChildren[] {
-  if (waitsFor?.kind === 'recovery' && worker?.is_alive === false) return [<Requeue id={id} on={on} />];
-  if (queue === null) return [];
-  if (waitsFor?.kind === 'queue-resume')
-    return [<Action label="Resume the queue" on={queue} run={() => post(path`cluster/queues/${queue}/resume`)} />];
-  const isParked = waitsFor?.kind === 'time' && place === 'scheduled' && worker === null && steps === undefined;
-  return isParked ? [StartNow, Reschedule].map((Move) => <Move tasks={[{ id, queue }]} on={on} />) : [];
-}
-
 function Details(props: { id: string; task: Task | undefined; why: Whereabouts | undefined; isUnsent: boolean }) {
   const { id, task, why, isUnsent } = props;
   const queue = task?.queue ?? why?.queue ?? null;
@@ -226,45 +194,6 @@ function Details(props: { id: string; task: Task | undefined; why: Whereabouts |
       }}
     />
   );
-}
-
-/** Returns the link that corresponds to the advice of `celeriac why`. */
-function nextStepOf(why: Whereabouts): ComponentChildren {
-  const { task_id: id, waits_for: waitsFor, queue, worker, dead_letter, resumed_as } = why;
-  if (why.will_be_discarded !== null) return null;
-  if (resumed_as !== null) return <a href={link('jobs', resumed_as)}>Open the resumed job</a>;
-  if (dead_letter !== null) return <a href={link('dead-letters', { queue: queue ?? '' })}>Open the dead letters</a>;
-  if (worker?.is_alive === false) return <a href={link('workers', worker.name)}>Open the worker</a>;
-  switch (waitsFor?.kind) {
-    case 'job-resume':
-      return <a href={link('jobs', id)}>Open the job</a>;
-    case 'time':
-      return worker !== null && 'That worker keeps it in memory, so it cannot be run now.';
-    case 'limit': {
-      if (waitsFor.reason === 'token')
-        return (
-          <Advice>Each worker applies the task's option rateLimit by itself. The console cannot change it.</Advice>
-        );
-      const holder = waitsFor.holders.find(({ task_id }) => task_id !== null)?.task_id;
-      return (
-        <>
-          {holder && <a href={link('tasks', holder)}>Open a task that has a permit</a>}{' '}
-          <a href={link('queues')}>Open the limits</a>
-        </>
-      );
-    }
-    case 'unique':
-      return waitsFor.holder !== null && <a href={link('tasks', waitsFor.holder)}>Open that task</a>;
-    case 'task':
-      return <a href={link('tasks', waitsFor.task_id)}>Open that task</a>;
-    case 'recovery':
-      return <a href={link('workers')}>Open the workers</a>;
-    case 'chord':
-    case undefined:
-      return null;
-    default:
-      return queue !== null && <a href={link('queues', queue)}>Open the queue</a>;
-  }
 }
 
 /** @param props.isExplained - true if the head of the page says what the workflow waits for */

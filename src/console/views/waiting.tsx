@@ -4,7 +4,11 @@ import { LinkedFilter, optionsOf, SelectFilter, TextFilter, useSuggestions } fro
 import { WaitingTasks } from '../parts/waiting-tasks.tsx';
 import { link, type Route } from '../route.ts';
 
-const STATES = [...optionsOf(['queued', 'scheduled', 'limited', 'reserved']), ['due', 'queued or limited'] as const];
+const STATES = [
+  ...optionsOf(['queued', 'limited', 'reserved']),
+  ['due', 'queued or limited'],
+  ['scheduled', 'scheduled or suspended'],
+] as const;
 
 const PROBLEMS: Readonly<Record<string, string>> = {
   unreadable: 'Only messages whose task name cannot be read.',

@@ -100,13 +100,11 @@ function WorkerTable({ workers, keepsEventsOn }: { workers: readonly Worker[]; k
           cell: ({ name, sends_events: isOn }) =>
             isOn ? (
               'on'
+            ) : isOn === null ? (
+              <Unknown why="For a Python worker, this shows once it has run a task" />
             ) : (
               <>
-                {isOn === null ? (
-                  <Unknown why="For a Python worker, this shows once it has run a task" />
-                ) : (
-                  <span class="warn">sends no events</span>
-                )}
+                <span class="warn">sends no events</span>
                 {!keepsEventsOn && (
                   <span class="line">
                     <EnableEvents worker={name} />

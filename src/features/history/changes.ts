@@ -54,6 +54,9 @@ const REVOKE_FLAGS = [
   ['celeriac_duplicate', 'duplicate'],
 ] as const;
 
+/** The event of an unregistered task has its name only in the error. */
+export const NOT_REGISTERED = /^NotRegistered\((?:['"]([\w.:/-]{1,200})['"])?/u;
+
 /** Returns the time of an event as the history stores it, in Unix milliseconds. */
 export function eventTimeMs({ timestamp, local_received: received }: ReceivedEvent): number {
   return Math.round(Math.max(0, Math.min(timestamp, received + MAX_SKEW_SECONDS)) * 1000);
@@ -90,6 +93,9 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean, secretNa
   }
   const { traceback, runtime, retries, celeriac_sent_at: sentAt } = event;
   if (typeof traceback === 'string' && traceback !== '') facts.traceback = maskedTraceback(traceback, secretNames);
+  // With a traceback, a task has run, and the error names another one.
+  const unregistered = state === 'FAILURE' && !traceback ? NOT_REGISTERED.exec(facts.exception ?? '')?.[1] : undefined;
+  if (unregistered !== undefined) facts.name ??= unregistered;
   // Use the whole traceback, because the part that is kept may have only the frames of libraries.
   const origin = state === 'FAILURE' && typeof traceback === 'string' ? originOf(traceback) : undefined;
   if (origin !== undefined) facts.origin = origin;

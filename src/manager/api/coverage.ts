@@ -25,7 +25,7 @@ const UNKNOWNS: Readonly<Record<keyof Unknowns, (tasks: string) => Pick<Missing,
   }),
   name: (tasks) => ({
     setting: SENT_EVENT,
-    text: `The name of ${tasks} is not known, because no recorded event has it. That happens to unregistered tasks, and to those that began during a gap. With ${SENT_EVENT}, the sender reports it too.`,
+    text: `The name of ${tasks} is not known, because no recorded event has it. That happens to tasks that began during a gap. With ${SENT_EVENT}, the sender reports it too.`,
   }),
   'rare-names': (tasks) => ({
     setting: 'celeriac_history_max_bytes',

@@ -45,6 +45,7 @@ const jobStep = z.object({
   error: nullableString,
   task_id: z.string().optional().describe('For a step that runs another task, the id of its last call'),
   kind: waitKind.optional().describe('What the step waits for. Absent for a function'),
+  has_value: z.literal(true).optional().describe('Set if its value has come, but the job has not run since'),
   started_at: z.string().optional().describe('When the last attempt started'),
   until: z.string().optional().describe('When the sleep ends or the wait times out'),
   retry_at: z.string().optional().describe('If the step waits for its next attempt, when that is due'),
@@ -52,7 +53,7 @@ const jobStep = z.object({
 });
 
 const jobWaiting = z.object({
-  steps: waitingSteps.describe('Up to 100 steps that wait. Empty after a retry or a snooze'),
+  steps: waitingSteps.describe('Up to 100 steps that wait. Empty after a retry, a snooze, or the only awaited value'),
   until: nullableString.describe('When the job runs again at the latest'),
 });
 
@@ -87,6 +88,7 @@ export const JobDocument = z
     resumed_from: nullableString,
     resumed_at: nullableString,
     resumed_as: nullableString,
+    replaced_by_restart: z.literal(true).optional().describe('Set if the job in resumed_as runs from the beginning'),
     restarted_as: nullableString.describe('The last job that ran this one again, after it had finished'),
     new_job_id: z.string().optional().describe('After resume and restart: the id of this new job'),
     warnings: z
@@ -117,6 +119,8 @@ export const JobListDocument = z
     next_cursor: nullableString,
   })
   .meta({ id: 'JobList' });
+
+export const ApprovalCount = z.object({ count: z.int() });
 
 export const CheckpointDocument = z
   .object({
@@ -623,6 +627,9 @@ const WaitingTask = z
       .describe('That worker is known to be dead. Another one will return the task to its queue'),
     is_revoked: z.boolean().describe('A revoked task is listed until a worker discards it'),
     is_expired: z.boolean().describe('An expired task is listed until a worker discards it'),
+    waiting_steps: waitingSteps
+      .optional()
+      .describe('If a scheduled task is suspended, the first 100 of its steps that wait. Empty once it is due'),
     can_start: z.boolean().describe('It waits in Redis for its ETA, and can be started now'),
   })
   .meta({ id: 'WaitingTask' });

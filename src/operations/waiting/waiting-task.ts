@@ -10,7 +10,7 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { ArgumentMask } from '../base/secret-arguments.ts';
 import type { WAITING_STATES } from '../base/task-places.ts';
 import { scopeField } from '../../protocol/scope.ts';
-import { waitsOf } from '../../protocol/waits.ts';
+import { waitsOf, type WaitingStep } from '../../protocol/waits.ts';
 
 export type WaitingState = (typeof WAITING_STATES)[number];
 
@@ -20,7 +20,7 @@ export interface WaitingTask {
   readonly name: string | null;
   readonly queue: string;
   /**
-   * `queued`: ready for a worker to take. `scheduled`: waits for its ETA or a unique key. `limited`: waits for a limit.
+   * `queued`: ready for a worker to take. `scheduled`: waits for its ETA, a unique key or `waitingSteps`. `limited`: waits for a limit.
    * `reserved`: taken by a worker, but not started.
    */
   readonly state: WaitingState;
@@ -47,6 +47,8 @@ export interface WaitingTask {
   readonly isRevoked: boolean;
   /** True if the task's `expires` has passed, unless it is a job that has started. It is listed until a worker discards it. */
   readonly isExpired: boolean;
+  /** If a scheduled task is suspended, the first 100 of its steps that wait. Empty once it is due, as after a value has come. */
+  readonly waitingSteps?: readonly WaitingStep[];
   /** True if the task waits for its ETA in Redis, so that `reschedule` and `startWaiting` can move it. */
   readonly canStart: boolean;
 }
@@ -78,11 +80,13 @@ export function describeWaiting(message: Browsed['message'], config: Config, mas
     limited: 'limited',
     held: isEarly(message) ? 'scheduled' : 'reserved',
   } as const;
+  const state = states[message.place];
+  const isDue = message.place === 'parked' && message.dueAt * 1000 <= Date.now();
   return {
     id: message.taskId,
     name: textOrNull(headers['shadow']) ?? message.taskName,
     queue: message.queue,
-    state: states[message.place],
+    state,
     args: args && mask(message.taskName, args),
     kwargs,
     ...scopeField(config, headers),
@@ -97,6 +101,7 @@ export function describeWaiting(message: Browsed['message'], config: Config, mas
     isWorkerLost: false,
     isRevoked: headers['expires'] === LONG_EXPIRED,
     isExpired: false,
+    ...(waits !== null && state === 'scheduled' && { waitingSteps: isDue ? [] : waits.steps }),
     canStart,
   };
 }

@@ -493,7 +493,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
         dialog.getByLabel('false', { exact: true }).check(),
       );
       expect(await result('refund-2')).toBe(false);
-      await operator.act('Pause: refunds.approve refund-3', 'next pause point');
+      await operator.act('Pause: refunds.approve refund-3', 'The job refunds.approve refund-3 is paused.');
       await until('the pause', async () => (await jobs.getJob('refund-3')).status === 'paused');
       expect((await jobs.getJob('refund-1')).waiting).not.toBeNull();
     });

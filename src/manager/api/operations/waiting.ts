@@ -44,6 +44,15 @@ export const WAITING_OPERATIONS = [
       system.waiting({ ...query, limitName, limitKey }),
   }),
   operation({
+    id: 'countApprovals',
+    method: 'get',
+    path: '/cluster/approvals',
+    summary: 'Count the jobs that wait for a value',
+    input: NoInput,
+    output: documents.ApprovalCount,
+    handle: async ({ manager }) => ({ count: await manager.countAwaitingValue() }),
+  }),
+  operation({
     id: 'sampleQueue',
     method: 'get',
     path: '/cluster/queues/{id}/sample',

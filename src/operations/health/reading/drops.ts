@@ -1,10 +1,8 @@
 /** Collects the calls that a worker has taken, but not run. A deliberate revoke is not among them. */
+import { NOT_REGISTERED } from '../../../features/history/changes.ts';
 import type { TaskRecord } from '../../../features/history/record.ts';
 import type { WorkerProcess } from '../../../features/history/roster.ts';
 import type { Drop } from '../symptoms.ts';
-
-/** The event of an unregistered task has its name only in the error. */
-const NOT_REGISTERED = /^NotRegistered\((?:['"]([\w.:/-]{1,200})['"])?/u;
 
 /** @param workers - in the order in which they came online */
 export function dropsIn(tasks: Iterable<TaskRecord>, workers: readonly WorkerProcess[] = []): Drop[] {

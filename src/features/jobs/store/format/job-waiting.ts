@@ -5,9 +5,9 @@ import { isObjectNotArray } from '../../../../util/values/objects.ts';
 
 /** The waits of a job that no worker is running. */
 export interface JobWaiting {
-  /** The steps that wait. Of more than 100, those for values and times come first, and the rest is left out. Empty after a retry or a snooze. */
+  /** The steps that wait. Of more than 100, those for values and times come first, and the rest is left out. Empty after a retry or a snooze, and once the only awaited value has come. */
   readonly steps: readonly WaitingStep[];
-  /** The time at which the job runs again at the latest, in ISO 8601. Null if its waits have no end. */
+  /** The time at which the job runs again at the latest, in ISO 8601. Null if its waits have no end, or if a value has ended one. */
   readonly until: string | null;
 }
 

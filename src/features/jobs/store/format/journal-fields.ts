@@ -117,6 +117,8 @@ export interface JobStep {
   readonly taskId?: string;
   /** The kind of the step's wait: another task, a time or a value. Absent for a function. */
   readonly kind?: WaitingStep['kind'];
+  /** Set if the step's value has come, but the job has not run since. */
+  readonly hasValue?: true;
   /** When the last attempt started, in ISO 8601. */
   readonly startedAt?: string;
   /** When the sleep ends or the wait times out, in ISO 8601. */
@@ -244,6 +246,18 @@ export async function readSteps(store: JournalStore, id: string): Promise<StepRe
   const fields = Array.from({ length }, (_, i) => `${STEP_PREFIX}${count - length + i}`);
   if (fields.length === 0) return [];
   return (await readFields(store, id, fields)).flatMap((text) => parseStep(text) ?? []);
+}
+
+/** Returns those of the steps whose value has been sent to the job. */
+export async function answeredAmong<Step extends Pick<JobStep, 'name' | 'kind'>>(
+  store: JournalStore,
+  id: string,
+  steps: readonly Step[],
+): Promise<Step[]> {
+  const waits = steps.filter(({ kind }) => kind === 'value');
+  const fields = waits.map(({ name }) => ARRIVAL_PREFIX + name);
+  const arrivals = fields.length === 0 ? [] : await readFields(store, id, fields);
+  return waits.filter((_, at) => arrivals[at] != null);
 }
 
 /** A key that another program has overwritten has no fields. */

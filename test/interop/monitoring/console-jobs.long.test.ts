@@ -1,0 +1,281 @@
+/** The console shows what is true of a job, and each of its buttons does what it says. With a Python worker and Celery's beat. */
+import { afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import type { Locator, Page } from 'playwright-core';
+import { Celeriac, RedBeat, type Job, type JobManager } from '../../../src/index.ts';
+import { deferred } from '../../../src/util/async/deferred.ts';
+import { hasChromium, Operator, yes } from '../../support/console.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
+import { untilRecording } from '../../support/history.ts';
+import { API_KEYS, startJobApi, type JobApi } from '../../support/job-api.ts';
+import { startPythonBeat, startPythonWorker } from '../../support/processes.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
+import { until } from '../../support/until.ts';
+import { testWorker } from '../../support/worker.ts';
+
+const beatScheduler = 'redbeat.RedBeatScheduler';
+
+(hasChromium ? describe : describe.skip)('jobs in the console', () => {
+  const redis = useRedis();
+  let broker: string;
+  let app: Celeriac;
+  let api: JobApi;
+  let jobs: JobManager;
+  let operator: Operator;
+  let page: Page;
+  const gates = new Map<string, ReturnType<typeof deferred<void>>>();
+  const charged: string[] = [];
+  const declined = new Set<string>();
+
+  /** Holds the runs with this name until it is resolved. */
+  const gate = (name: string) => gates.get(name) ?? gates.set(name, deferred<void>()).get(name)!;
+
+  beforeAll(async () => {
+    broker = redis.freshDb();
+    app = autoClose(
+      new Celeriac('shop', { brokerUrl: broker, resultBackend: broker, workerSendTaskEvents: true, beatScheduler }),
+    );
+    app.configure({ logger: keepingLogger() });
+    app.task('echo', (value: unknown) => value);
+    app.task('order', { bind: true, job: true }, async (task, name: string) => {
+      await task.step('charge', () => void charged.push(name));
+      await task.step('pack', () => gate(name).promise);
+      return task.step('ship', () => {
+        if (declined.has(name)) throw new RangeError(`order ${name} has no address`);
+        return 1;
+      });
+    });
+    app.task('refund', { bind: true, job: true }, (task) => task.waitFor('approval'));
+    app.task('invoice', { bind: true, job: true }, (task) =>
+      task.call('print', app.signature('echo', { args: [1] }).set({ queue: 'printer' })),
+    );
+    api = await startJobApi(broker, { beatScheduler, celeriacManagerRateLimit: 0 });
+    jobs = api.manager;
+    const worker = testWorker(app, {
+      nodename: 'main@h',
+      concurrency: 20,
+      queues: app.queues.select({ nodename: 'main@h', include: ['celery', 'refunds', 'orders'] }),
+    });
+    [operator] = await Promise.all([
+      Operator.start(api.server.url),
+      startPythonWorker({ broker }, { args: ['-P', 'threads', '-c', '2', '-E', '-Q', 'legacy', '-n', 'python@h'] }),
+      startPythonBeat({ broker }, { settings: {} }),
+      worker.start(),
+    ]);
+    onCleanup(() => gates.forEach((each) => each.resolve()));
+    ({ page } = operator);
+    await untilRecording(app);
+    await operator.open('selection');
+    await operator.type('API key or token', API_KEYS.root.key);
+    await operator.sees('Log out');
+  });
+
+  afterEach(() => expect(operator.troubles).toEqual([]));
+
+  const untilJob = (id: string, check: (job: Job) => boolean): Promise<unknown> =>
+    until(`a change of job ${id}`, async () => check(await jobs.getJob(id)));
+  const untilStatus = (id: string, status: Job['status']) => untilJob(id, (job) => job.status === status);
+  const untilPacking = (id: string) => untilJob(id, ({ steps }) => steps?.at(-1)?.name === 'pack');
+  const showsState = (state: string): Promise<void> => operator.sees(state, page.locator('.page-status .state'));
+  const offered = (): Promise<string[]> => page.locator('.page-head button:not([aria-haspopup])').allTextContents();
+
+  /** Starts an order, which stays in its second step until its gate opens. */
+  async function order(id: string, options = {}): Promise<void> {
+    await jobs.createJob('order', { jobId: id, args: [id], ...options });
+    await untilPacking(id);
+  }
+
+  async function pausedOrder(id: string): Promise<void> {
+    await order(id);
+    await jobs.pauseJob(id);
+    gate(id).resolve();
+    await untilStatus(id, 'paused');
+  }
+
+  async function failedOrder(id: string): Promise<void> {
+    declined.add(id);
+    gate(id).resolve();
+    await jobs.createJob('order', { jobId: id, args: [id] });
+    await untilStatus(id, 'failed');
+    declined.delete(id);
+  }
+
+  async function select(...ids: string[]): Promise<Locator> {
+    await operator.open('selection');
+    await operator.open('jobs');
+    for (const id of ids) await page.getByLabel(new RegExp(`^Select \\S+ ${id}$`, 'u')).dispatchEvent('click');
+    return page.locator('.bulk');
+  }
+
+  test('before the first task, nothing offers to turn on the events of workers that send them', async () => {
+    await operator.open('workers');
+    await operator.row('Workers', /python@h.*unknown/su).waitFor();
+    expect(await operator.action('Turn on events').count()).toBe(0);
+    await operator.inspect();
+    await operator.open('tasks');
+    await operator.sees('The history has no task events.');
+    expect(await operator.action('Turn on events').count()).toBe(0);
+
+    const quiet = autoClose(new Celeriac('quiet', { brokerUrl: broker, taskDefaultQueue: 'quiet' }));
+    quiet.configure({ logger: keepingLogger() });
+    await testWorker(quiet, { nodename: 'quiet@h' }).start();
+    await page.reload();
+    await operator.act('Turn on events: all workers', '3 workers turned task events on');
+    await page.getByText('The history has no task events.').waitFor({ state: 'hidden' });
+  });
+
+  test('an unregistered task that beat sends to a Python worker has its name in the lists', async () => {
+    const redbeat = autoClose(new RedBeat(app));
+    await redbeat.save({ name: 'digest', task: 'mails.digest', schedule: 1, options: { queue: 'legacy' } });
+    await until('a failure', async () => (await app.history.list({ name: 'mails.digest' })).total > 0);
+    await redbeat.delete('digest');
+    await operator.open('tasks?state=FAILURE');
+    await operator.row('Tasks', 'NotRegistered').getByRole('link', { name: 'mails.digest' }).first().waitFor();
+    await operator.inspect();
+    await operator.open('errors');
+    await page.getByRole('link', { name: 'mails.digest', exact: true }).waitFor();
+  });
+
+  test('a requested pause is shown, and the job goes on under its id once it is withdrawn', async () => {
+    await order('slow');
+    await operator.open('jobs/slow');
+    await operator.act('Pause', 'The job order slow stops at its next pause point.');
+    await showsState('pausing');
+    expect(await offered()).toEqual(['Withdraw the pause', 'Cancel']);
+    await operator.inspect();
+    await operator.open('jobs');
+    await operator.row('Jobs', /pausing.*slow/su).waitFor();
+    await operator.act('Withdraw the pause: order slow', 'The job order slow goes on without a pause.');
+    await operator.row('Jobs', /running.*slow/su).waitFor();
+    gate('slow').resolve();
+    await untilStatus('slow', 'completed');
+    expect((await jobs.getJob('slow')).resumedAs).toBeNull();
+  });
+
+  test('a pending job says why it waits, and offers the remedy', async () => {
+    await jobs.createJob('echo', { jobId: 'nowhere', args: [1], queue: 'typo' });
+    await operator.open('jobs/nowhere');
+    await operator.sees(/^This job is in queue "typo".*, and no responding worker consumes this queue\./u);
+    await operator.act('Pause', 'The job echo nowhere is paused.');
+
+    await app.control.pauseQueue('orders');
+    await jobs.createJob('echo', { jobId: 'held', args: [1], queue: 'orders' });
+    await operator.open('jobs/held');
+    await operator.sees(/^This job is .*, and the queue is paused\./u);
+    await operator.inspect();
+    await operator.act('Resume the queue', 'Queue orders is resumed.');
+    await showsState('completed');
+  });
+
+  describe('with jobs that wait for values and for a child', () => {
+    beforeAll(async () => {
+      for (const jobId of ['r1', 'r2', 'r3']) await jobs.createJob('refund', { jobId, queue: 'refunds' });
+      await jobs.createJob('invoice', { jobId: 'i1', queue: 'refunds' });
+      await app.sendTask('echo', { args: [1], queue: 'refunds', countdown: 3600, taskId: 'later' });
+      const parked = async () =>
+        (await app.control.listWaiting({ queue: 'refunds', state: 'scheduled' })).tasks.filter(
+          ({ isInWorker }) => !isInWorker,
+        );
+      await until('all to be parked', async () => (await parked()).length === 5);
+    });
+
+    test('they are suspended, not scheduled, and the overview counts the approvals', async () => {
+      await operator.open('waiting?queue=refunds');
+      await operator.row('Waiting tasks', /suspended.*r1.*a value in step "approval"/su).waitFor();
+      await operator.row('Waiting tasks', /suspended.*i1.*a task in step "print"/su).waitFor();
+      expect(await operator.row('Waiting tasks', 'scheduled').locator('.id').allTextContents()).toEqual(['later']);
+      await operator.inspect();
+      await operator.open('queues');
+      await operator.sees('5', operator.row('Queues', 'refunds').locator('[data-title="Scheduled or suspended"]'));
+      await operator.inspect();
+      await operator.open();
+      await operator.sees('Jobs that wait for a value 3');
+      await operator.inspect();
+      await operator.follow('Jobs that wait for a value 3');
+      await operator.row('Jobs', 'r1').waitFor();
+      expect(await operator.row('Jobs', 'refund').count()).toBe(3);
+    });
+
+    test('one that has its value does not ask for it, although its queue or the job is paused', async () => {
+      const send = (id: string) =>
+        operator.act(`Send a value: refund ${id}`, 'has received the value', (dialog) =>
+          dialog.getByLabel('true', { exact: true }).check(),
+        );
+      await jobs.pauseJob('r2');
+      await until('the stop', async () => (await jobs.getJob('r2')).state === 'PAUSED');
+      await operator.open('jobs/r2');
+      await send('r2');
+      await operator.row('Steps', 'has its value').waitFor();
+      expect(await offered()).toEqual(['Resume', 'Restart', 'Cancel']);
+
+      await app.control.pauseQueue('refunds');
+      await operator.open('jobs/r1');
+      await send('r1');
+      await operator.sees(/^This job is .*, and the queue is paused\./u);
+      expect(await offered()).toEqual(['Resume the queue', 'Pause', 'Cancel']);
+      await operator.inspect();
+      await operator.open();
+      await operator.follow('Jobs that wait for a value 1');
+      await operator.row('Jobs', 'r3').waitFor();
+      expect(await operator.row('Jobs', 'refund').count()).toBe(1);
+      await app.control.resumeQueue('refunds');
+      expect(await app.asyncResult('r1').get({ timeout: 60 })).toBe(true);
+    });
+  });
+
+  test('a handled job says whether it was resumed or restarted, in the list and on its page', async () => {
+    await Promise.all([pausedOrder('p-res'), pausedOrder('p-new'), failedOrder('f-res'), failedOrder('f-new')]);
+    for (const id of ['p-res', 'f-res', 'p-new', 'f-new']) {
+      const [verb, back] = id.endsWith('res') ? ['resumed', 'Resumes'] : ['restarted', 'Restarts'];
+      const next = await (id.endsWith('res') ? jobs.resumeJob(id) : jobs.restartJob(id));
+      await operator.open('jobs');
+      await operator.row('Jobs', new RegExp(`${id}.*${verb} as job ${next.slice(0, 8)}`, 'su')).waitFor();
+      await operator.open(`jobs/${id}`);
+      await operator.sees(`It was ${verb} as job ${next.slice(0, 8)}.`);
+      await operator.follow(`job ${next.slice(0, 8)}`);
+      await operator.sees(`${back}job ${id}`);
+    }
+    await operator.open('tasks/p-new');
+    await operator.sees(/^It is a job\. It was restarted as job /u);
+    expect(await page.locator('.explanation').allTextContents()).not.toContainEqual(expect.stringContaining('resumed'));
+  });
+
+  test('a selection without a common action says why', async () => {
+    await order('busy');
+    const bar = await select('busy', 'held');
+    await operator.sees('No action applies to all of these jobs, which are running and completed.', bar);
+    await operator.inspect();
+    await page.getByLabel('Select echo held').dispatchEvent('click');
+    await bar.getByRole('button', { name: 'Pause: 1 job' }).waitFor();
+    expect(await bar.getByText('No action').count()).toBe(0);
+  });
+
+  test('a cancel that comes too late says so, and the failed job keeps its steps', async () => {
+    declined.add('late');
+    await order('late');
+    await operator.open('jobs/late');
+    await operator.act('Cancel', 'The job order late had already failed, so the cancel changed nothing.', async () => {
+      gate('late').resolve();
+      await untilStatus('late', 'failed');
+    });
+    declined.delete('late');
+    await operator.act('Resume', 'keeps its finished steps');
+    await showsState('completed');
+    expect(charged.filter((name) => name === 'late')).toHaveLength(1);
+  });
+
+  test('the cancel of a selection counts only the jobs that it has cancelled', async () => {
+    for (const id of ['c1', 'c2', 'c3']) await order(id);
+    await (await select('c1', 'c2', 'c3')).getByRole('button', { name: 'Cancel: 3 jobs' }).click();
+    for (const id of ['c1', 'c2']) gate(id).resolve();
+    for (const id of ['c1', 'c2']) await untilStatus(id, 'completed');
+    await page.locator('dialog [type=submit]').click();
+    await operator.sees('1 job cancelled.');
+    expect((await page.locator('.notice details p').allTextContents()).sort()).toEqual(
+      ['c1', 'c2'].map((id) => `The job order ${id} had already completed, so the cancel changed nothing.`),
+    );
+    await operator.inspect();
+    await operator.button('Close').click();
+    await operator.open('jobs/c3');
+    await operator.act('Restart', 'The job order c3 was restarted.', yes);
+  });
+});
