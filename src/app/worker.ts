@@ -20,13 +20,24 @@ export class Worker extends CoreWorker {
 }
 
 export function composeWorker(parts: Parts): Composition {
-  const { coreGates: core, revoked, memory, queueSlots } = parts;
+  const { coreGates: core, revoked, lostRuns, recordedRuns, memory, queueSlots } = parts;
   const jobs = new Jobs(parts);
   const admission = new Admission(parts, jobs);
   const [freed, history, batches] = [new FreedMemory(parts), new FailureHistory(parts), batchWarnings(parts)];
   return {
     // Their hooks are called in this order.
-    features: [revoked, freed, admission, jobs, history, batches, memory, ...(queueSlots ? [queueSlots] : [])],
+    features: [
+      revoked,
+      lostRuns,
+      recordedRuns,
+      freed,
+      admission,
+      jobs,
+      history,
+      batches,
+      memory,
+      ...(queueSlots ? [queueSlots] : []),
+    ],
     commands: sharedLimitCommands(parts),
     onArrival: [
       (request) => queueSlots?.enter(request) ?? true,

@@ -65,6 +65,8 @@ export interface ChannelOptions {
    * support for limits (`Channel.waiting`) yet.
    */
   readonly onWaiting?: () => Promise<void>;
+  /** Called at each recovery interval in which leases can be trusted, with whether any worker has run records. */
+  readonly onRunRecords?: (exist: boolean) => void;
   /** Reloads the paused queues. Called at each recovery interval while any queue is paused. */
   readonly readPauses?: () => Promise<void>;
   /** Called after this worker found that its registration in Redis was gone, and registered again under a new id. */

@@ -125,8 +125,8 @@ export class Holds implements OwnedResources {
     await Promise.all(
       ours
         .toReversed()
-        .map(({ delivery: { queue, stored }, priority }) =>
-          unacked.undoAck(keys.list(queue, priorityStep(priority, prioritySteps)), stored),
+        .map(({ delivery: { queue, stored, record }, priority }) =>
+          unacked.undoAck(keys.list(queue, priorityStep(priority, prioritySteps)), stored, record),
         ),
     );
     return ours.length;

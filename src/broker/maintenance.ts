@@ -80,7 +80,10 @@ export class Maintenance {
       requeueParked: (queue) => places.recoverParked(queue),
     });
     if (hasExpired && (await recovery.run()) > 0) onRestored();
-    if (Leases.of(redis).areTrusted()) await afterRecovery(check);
+    if (Leases.of(redis).areTrusted()) {
+      this.#options.onRunRecords?.(check.hasRunRecords);
+      await afterRecovery(check);
+    }
   }
 
   #logTrimmed(count: number, total: number): void {

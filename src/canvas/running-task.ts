@@ -10,8 +10,13 @@ import { forwarded, withForwarded } from '../protocol/forwarding.ts';
 import { keepVerbatim, plainForm } from '../protocol/serializers/verbatim.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import { annotated } from '../tasks/annotations.ts';
-import { runAsCurrent, type TaskCanvas, type TaskContext } from '../tasks/context/context.ts';
-import { replacedBy, replacedWith, type Ignore, type Replacement } from '../tasks/outcome/predicates.ts';
+import {
+  partsOf as contextPartsOf,
+  runAsCurrent,
+  type TaskCanvas,
+  type TaskContext,
+} from '../tasks/context/context.ts';
+import { Ignore, replacedBy, replacedWith, type Replacement } from '../tasks/outcome/predicates.ts';
 import type { TaskRequest } from '../tasks/outcome/request.ts';
 import type { TaskRegistry } from '../tasks/registry.ts';
 import type { TaskDefinition } from '../tasks/task.ts';
@@ -89,6 +94,8 @@ async function replace(context: TaskContext, given: unknown, { app, features }: 
   // Send the replacement, and end this task with Ignore, which stores no result. The replacement later stores its own
   // result under the same id, so the tasks that this task has sent do not appear in that result's `children`.
   const sent = runAsCurrent(context, () => describe(request.id, replacement, app));
+  const { runtime, run } = contextPartsOf(context);
+  if (run !== undefined && (await runtime.mayReplace?.(run)) === false) return new Ignore();
   continueCanvas(context);
   await runAsCurrent(context, () => trackSend(app, replacement.task, () => replacement.dispatch([], {}, {})));
   return replacedWith(sent);

@@ -1,14 +1,23 @@
-/** Requeues the tasks that this worker will not finish, so that other workers can take them immediately. */
+/** Requeues the tasks that this worker will not finish, or fails them if they cannot be delivered again. */
 import type { Delivery } from '../broker/holding/delivery.ts';
 import { WorkerShutdownError } from '../errors.ts';
 import { sentences } from '../log.ts';
+import { recordThrown } from '../tasks/context/run-details.ts';
+import { describeError, isOneOf, tracebackOf } from '../tasks/outcome/failure.ts';
+import { lostForGood } from '../tasks/outcome/outcome.ts';
+import { sleep } from '../util/async/sleep.ts';
 import type { Request } from './request/request.ts';
 import type { Dispatcher } from './consumer/dispatcher.ts';
 import type { Gates } from './consumer/gates.ts';
 import type { Uses } from './gates/components.ts';
 
-/** How long the running steps and items of a task may take after a cold stop. */
+/** How long the running steps and items of a task may take after a cold stop, and so may the storing of an outcome. */
 const WIND_DOWN_MS = 2000;
+
+/** How long the runs that were acknowledged early may take after an error outside any task. */
+const CRASH_DRAIN_MS = 30_000;
+const CHECK_MS = 50;
+const STOPPED = lostForGood('Its worker was stopped while it ran.');
 
 type Shared = Uses<'state' | 'channel' | 'settlement' | 'features' | 'rateLimits' | 'pool' | 'taskEvents' | 'logger'>;
 
@@ -43,7 +52,7 @@ export class UnfinishedTasks {
   }
 
   /**
-   * Aborts running tasks and ignores their outcomes.
+   * Aborts running tasks and ignores their outcomes. Those that were acknowledged early fail, or are revoked after a terminate.
    *
    * A task with steps or items first gets time to finish the running ones, which its next run would repeat. If it ends in that
    * time, its outcome counts: it may have cleared its checkpoint. The other tasks are aborted at once, but requeued with it,
@@ -60,7 +69,7 @@ export class UnfinishedTasks {
       onAbort(request);
       // Send `task-cancelled` before the messages are requeued. Monitors show the state from the last event, so if it
       // came after the events of the next worker that runs the task, they would show that run as cancelled.
-      if (request.isRunning) taskEvents.cancelled(request);
+      if (request.isRunning && !request.isAcknowledged) taskEvents.cancelled(request);
       pool.abort(request, new WorkerShutdownError());
     };
     const windDown = async (request: Request): Promise<void> => {
@@ -71,8 +80,67 @@ export class UnfinishedTasks {
     for (const request of this.#aborted) {
       if (request.hasUsedFence && !request.isAcknowledged) windingDown.push(windDown(request));
       else abort(request);
+      if (isAckedEarly(request)) windingDown.push(this.#giveUp(request));
     }
     return windingDown.length === 0 ? undefined : Promise.all(windingDown);
+  }
+
+  /**
+   * Gives the runs that were acknowledged early time to finish before the process exits, and fails the rest of them. The
+   * other runs are not awaited, because they are delivered again.
+   */
+  async drainForCrash(): Promise<void> {
+    const { channel, dispatcher, logger, state } = this.#options;
+    const remaining = (): Request[] => [...state.starting, ...state.active].filter(({ acksLate }) => !acksLate);
+    dispatcher.stopForCrash();
+    if (remaining().length === 0) return;
+    logger.warn(
+      `${remaining().length} task(s) that cannot be delivered again get ${CRASH_DRAIN_MS / 1000} s to finish`,
+    );
+    // An error can be ignored, because recovery requeues the waiting tasks too.
+    channel
+      .stopTaking()
+      .then(() => this.requeueOnShutdown())
+      .catch(() => undefined);
+    const deadline = performance.now() + CRASH_DRAIN_MS;
+    while (remaining().length > 0 && performance.now() < deadline) await sleep(CHECK_MS);
+    await Promise.all(
+      remaining()
+        .filter(isAckedEarly)
+        .map((request) => this.#giveUp(request)),
+    );
+  }
+
+  /** Fails a run in the worker's own process at once, because its handler may wait for an event that will never come. */
+  fail(request: Request, error: Error): void {
+    const { controller, isRunning, signum, startedAt, type } = request;
+    const { context } = controller;
+    // A terminated run is revoked, whatever goes wrong in it.
+    if (!isRunning || signum !== null || context === undefined) return;
+    recordThrown(context, error);
+    controller.abort(error);
+    context.end(error);
+    void this.#options.dispatcher.forceSettle(request, {
+      kind: 'failure',
+      exception: describeError(error),
+      traceback: tracebackOf(error),
+      isExpected: isOneOf(error, type.definition.options.throws),
+      runtimeSeconds: Date.now() / 1000 - Number(startedAt),
+      ...(context.trace && { trace: context.trace }),
+    });
+  }
+
+  /** Ends a run that no worker will repeat. Resolves when its outcome is stored, also one that it had already. */
+  #giveUp(request: Request): Promise<void> {
+    const { dispatcher } = this.#options;
+    const { signum, isReplacing } = request;
+    const stored = dispatcher.spare(request, Promise.resolve(), WIND_DOWN_MS);
+    if (!isReplacing)
+      void dispatcher.forceSettle(
+        request,
+        signum === null ? STOPPED : { kind: 'revoked', reason: 'terminated', signum },
+      );
+    return stored;
   }
 
   /** Requeues the aborted tasks that use late acknowledgement or have not started yet. */
@@ -164,4 +232,9 @@ export class UnfinishedTasks {
     const restored = await channel.undoAcks(acks);
     if (restored > 0) logger.info(sentences.restoring(restored));
   }
+}
+
+/** Returns true for a task that has begun its run after an early ack. */
+function isAckedEarly({ ack, acksLate }: Request): boolean {
+  return !acksLate && ack.state === 'done';
 }

@@ -21,3 +21,13 @@ export async function endLeases(redis: RedisPort): Promise<void> {
   const members = (await redis.command('ZRANGE', keys.members, 0, -1)) as string[];
   await redis.transaction(members.map((member) => ['ZADD', keys.members, 'XX', 1, member]));
 }
+
+/** Sets the time since which the instances with run records that are not registered count as gone. By default, their runs are then due to fail. */
+export async function setGoneSince(redis: RedisPort, seconds = 1): Promise<void> {
+  const script = `
+    for _, instance in ipairs(redis.call('ZRANGE', KEYS[1], 0, -1)) do
+      redis.call('PERSIST', KEYS[1])
+      if not redis.call('ZSCORE', KEYS[2], instance) then redis.call('ZADD', KEYS[1], ARGV[1], instance) end
+    end`;
+  await redis.command('EVAL', script, 2, keys.runners, keys.members, seconds);
+}

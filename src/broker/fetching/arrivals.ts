@@ -100,7 +100,14 @@ export class Arrivals {
     const { inboxes, sources, intake, onLost } = this.#options;
     const messages = arrivals.map(({ inbox, claim, delivery: { queue, raw } }) => {
       claim.markSent();
-      return { inbox, queue, raw, tag: claim.field, isAcknowledged: claim.isAcknowledged };
+      return {
+        inbox,
+        queue,
+        raw,
+        tag: claim.field,
+        isAcknowledged: claim.isAcknowledged,
+        recordName: claim.recordName,
+      };
     });
     try {
       const { fields, hasMore } = await inboxes.emptying(inboxes.filled(), () =>

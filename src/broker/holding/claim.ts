@@ -18,6 +18,8 @@ export class Claim implements Holder {
   field: string;
   /** True if the message was acknowledged before the call that would move it into `unacked` was sent. */
   isAcknowledged = false;
+  /** The name of the run record that such a message becomes, or ''. */
+  recordName = '';
   hasReply = false;
   readonly #unacked: Unacked;
   readonly #sent = deferred<true>();
@@ -60,8 +62,9 @@ export class Claim implements Holder {
     this.#reply.resolve(field !== null);
   }
 
-  async ack(): Promise<boolean> {
-    if (this.#isSent) return (await this.whenReplied) && this.#unacked.ack(this.field);
+  async ack(_field: string, recordName?: string): Promise<boolean> {
+    if (this.#isSent) return (await this.whenReplied) && this.#unacked.ack(this.field, recordName);
+    this.recordName = recordName ?? '';
     this.isAcknowledged = true;
     // A task starts when its early ack resolves. The claim is not buffered, so it can overtake the acks of older tasks.
     await this.#unacked.afterLastAck();

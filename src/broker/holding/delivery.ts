@@ -2,7 +2,7 @@
 import { IllegalStateError } from '../../errors.ts';
 import type { Crashes } from '../../protocol/crashes.ts';
 import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
-import type { FailedMessage, Holder, Suspension } from '../base/holder.ts';
+import type { FailedMessage, Holder, RunRecord, Suspension } from '../base/holder.ts';
 import { Claim } from './claim.ts';
 import { isDueBy, withPosition } from './position.ts';
 import type { Unacked } from './unacked.ts';
@@ -57,6 +57,8 @@ export class Delivery {
   isTakenOver = false;
   /** The result of `ack`, once that was called. */
   acknowledged: Promise<boolean> | undefined;
+  /** Set while Redis keeps the acknowledged message, so that its run fails if this process dies. */
+  record: RunRecord | undefined;
   /** Set while Redis may record the message as unsorted. Deletes that record. */
   onSorted: (() => void) | undefined;
   /**
@@ -171,9 +173,11 @@ export class Delivery {
     this.onSorted = undefined;
   }
 
-  ack(): Promise<boolean> {
+  /** @param recordName - keeps the message as the run record of this name */
+  ack(recordName?: string): Promise<boolean> {
     this.#settle('acknowledged');
-    return (this.acknowledged = this.#holder.ack(this.field));
+    if (recordName !== undefined) this.record = { instance: this.instance, name: recordName };
+    return (this.acknowledged = this.#holder.ack(this.field, recordName));
   }
 
   /** Requeues the message. @param crashes - the new crash history to store in the message. @defaultValue unchanged */
@@ -220,7 +224,7 @@ export class Delivery {
     if (this.#settled === 'acknowledged') this.#settled = 'put back';
   }
 
-  /** Records that a released message is gone, because its sender has deleted it in Redis. */
+  /** Records that the message is gone already, because its sender has deleted it or another worker has acknowledged it. */
   markDeleted(): void {
     this.#settled = 'acknowledged';
   }

@@ -9,7 +9,7 @@ import { markRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { TypedScript } from '../../redis/scripting/script.ts';
 import { Chunker } from '../../util/async/chunker.ts';
-import type { FailedMessage, Holder, Suspension } from '../base/holder.ts';
+import type { FailedMessage, Holder, RunRecord, Suspension } from '../base/holder.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { CallId } from '../base/once.ts';
 import { IdempotentCalls } from './idempotent-calls.ts';
@@ -72,6 +72,8 @@ export class Unacked implements Holder {
     weigh: ({ message }: SuspendRequest) => message.length,
     run: (suspensions) => this.#suspendAll(suspensions),
   });
+  /** The names of the run records that the waiting acks write, by field. */
+  readonly #recordNames = new Map<string, string>();
   #lastAck = Promise.resolve(true);
   #parking = 0;
   #claimed = 0;
@@ -96,7 +98,8 @@ export class Unacked implements Holder {
   }
 
   /** Acknowledges a message by deleting it from `unacked`. */
-  ack(field: string): Promise<boolean> {
+  ack(field: string, recordName?: string): Promise<boolean> {
+    if (recordName !== undefined) this.#recordNames.set(field, recordName);
     this.#lastAck = this.#acks.add(field);
     return this.#lastAck;
   }
@@ -107,7 +110,9 @@ export class Unacked implements Holder {
   }
 
   async #ackAll(fields: string[]): Promise<boolean[]> {
-    return this.#ended(fields, await this.#calls.run(ACK, this.instance, fields));
+    const names = this.#recordNames.size === 0 ? undefined : fields.map((field) => this.#recordNames.get(field) ?? '');
+    if (names !== undefined) for (const field of fields) this.#recordNames.delete(field);
+    return this.#ended(fields, await this.#calls.run(ACK, this.instance, fields, names));
   }
 
   /**
@@ -186,9 +191,9 @@ export class Unacked implements Holder {
       await this.#requeue(fields.slice(start, start + MAX_CHUNK), 'back', unmarked);
   }
 
-  /** Requeues an already acknowledged message at the front of a list. */
-  undoAck(list: string, raw: string): Promise<void> {
-    return this.#calls.run(UNDO_ACK, this.instance, list, markRedelivered(raw));
+  /** Requeues an already acknowledged message at the front of a list, and deletes its run record. */
+  undoAck(list: string, raw: string, record: RunRecord | undefined): Promise<void> {
+    return this.#calls.run(UNDO_ACK, this.instance, list, markRedelivered(raw), record);
   }
 
   /**
@@ -240,6 +245,11 @@ export class Unacked implements Holder {
     ...input: Input
   ): Promise<Output> {
     return this.#calls.run<[string, ...Input], Output>(script, this.instance, ...input);
+  }
+
+  /** Runs a call that is safe to repeat, and retries until Redis replies. */
+  retry<T>(label: string, call: () => Promise<T>): Promise<T> {
+    return this.#calls.retry(label, call);
   }
 
   async #requeue(fields: readonly string[], to: 'front' | 'back', rewrite: Rewrite): Promise<number> {

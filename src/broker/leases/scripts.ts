@@ -5,7 +5,9 @@
 import type { RedisArgument, RedisPort } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
+import type { RunRecord } from '../base/holder.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import { recordKeys } from '../holding/scripts.ts';
 
 /**
  * A binding that exists only as long as its process: the full key of the exchange's binding set, and the member of that
@@ -126,6 +128,7 @@ export const CHECK_MAINTENANCE = defineScript({
       keys.paused,
       keys.quarantineTrimmed,
       keys.pythonQueues,
+      keys.runners,
       ...queues.flatMap((queue) => [keys.waiting(queue), keys.backlog(queue)]),
     ],
   }),
@@ -136,6 +139,7 @@ export const CHECK_MAINTENANCE = defineScript({
     trimmed: reply.integer,
     totalTrimmed: reply.integer,
     hasSeenPython: reply.flag,
+    hasRunRecords: reply.flag,
   }),
 });
 
@@ -188,6 +192,53 @@ export const DEAD_LETTER_LISTED = defineScript({
     args: [maxLength, field, score, reason, entry],
   }),
   reply: reply.flag,
+});
+
+export interface RunChange extends RunRecord {
+  /** The instance under which the record is written, and its entry. Without it, the record is deleted. */
+  readonly next?: { readonly instance: string; readonly entry: string };
+}
+
+/** @returns for each change whether it was refused, because another process has taken the record */
+export const UPDATE_RUNS = defineScript({
+  file: 'broker/leases/lua/update-runs.lua',
+  call: (keys: BrokerKeys, changes: readonly RunChange[]) => ({
+    keys: [
+      keys.runners,
+      keys.expiry,
+      ...changes.flatMap(({ instance, next }) => [
+        keys.running(instance),
+        keys.answers(instance),
+        keys.running(next?.instance ?? instance),
+      ]),
+    ],
+    args: changes.flatMap(({ instance, name, next }) => [instance, next?.instance ?? '', name, next?.entry ?? '']),
+  }),
+  reply: reply.list(reply.flag),
+});
+
+export const FIND_DEAD_RUNNERS = defineScript({
+  file: 'broker/leases/lua/find-dead-runners.lua',
+  call: (keys: BrokerKeys, seconds: number) => ({ keys: [keys.runners, keys.members], args: [seconds] }),
+  reply: reply.list(reply.text),
+});
+
+export const TAKE_RUN = defineScript({
+  file: 'broker/leases/lua/take-run.lua',
+  call: (keys: BrokerKeys, { instance, name }: RunRecord, taker: string) => ({
+    keys: [keys.running(instance), keys.answers(instance), keys.members, keys.expiry],
+    args: [name, taker],
+  }),
+  reply: reply.flag,
+});
+
+export const DELETE_RUN = defineScript({
+  file: 'broker/leases/lua/delete-run.lua',
+  call: (keys: BrokerKeys, { instance, name }: RunRecord) => ({
+    keys: recordKeys(keys, instance),
+    args: [instance, name],
+  }),
+  reply: reply.ignored,
 });
 
 const EXPIRE = defineScript({

@@ -1,6 +1,10 @@
 --- @include "redis/lua/chunks.lua"
 --- @include "broker/lua/scores.lua"
 
+local function entry_of(message, queue_json)
+  return '[' .. message .. ', "", ' .. queue_json .. ']'
+end
+
 -- Returns two functions that store messages in kombu's `unacked` hash, owned by one worker process:
 --
 --   hold(message, tag, queue_json)  writes the entry and returns its field, which is never ''
@@ -18,7 +22,7 @@ local function begin_holds(unacked_key, index_key, held_key, is_hidden)
   local scored = {}
 
   local function hold(message, tag, queue_json)
-    local entry = '[' .. message .. ', "", ' .. queue_json .. ']'
+    local entry = entry_of(message, queue_json)
     local field, tries = tag ~= '' and tag or ':' .. now .. ':' .. #scored, 0
     -- The field is normally the delivery tag, but that can already be in use, because a message routed to several
     -- queues has the same tag in each. Then append a suffix until the field is free. Python workers can still restore

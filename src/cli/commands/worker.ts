@@ -28,7 +28,7 @@ export function workerCommand(): Command {
     .addHelpText(
       'after',
       '\nTERM or Ctrl+C: finish running tasks and requeue the rest. Ctrl+C again, or QUIT: also requeue running tasks that' +
-        '\nacknowledge late. Each option is also read from CELERY_WORKER_<OPTION>.' +
+        '\nacknowledge late, and fail the others. Each option is also read from CELERY_WORKER_<OPTION>.' +
         '\n\nExamples:\n  $ celeriac -A ./tasks.mjs worker -n w1@%h -Q celery,mails -c 50 -l info' +
         '\n  $ celeriac -A ./tasks.mjs worker --detach --pidfile /run/%n.pid -f /var/log/%n.log\n',
     )

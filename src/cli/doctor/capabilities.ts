@@ -12,7 +12,7 @@ const READ_UNDECLARED = defineScript({
 });
 
 /** Commands that celeriac needs, and that the check of the permissions does not run. */
-const COMMANDS = ['BLMOVE', 'BRPOP', 'MULTI', 'EXEC', 'PUBLISH', 'SCAN', 'TIME', 'UNLINK', 'XRANGE', 'XDEL'];
+const COMMANDS = ['BLMOVE', 'BRPOP', 'MULTI', 'EXEC', 'HKEYS', 'PUBLISH', 'SCAN', 'TIME', 'UNLINK', 'XRANGE', 'XDEL'];
 
 /** @param key - an unused key that the Redis user may access */
 export async function undeclaredKeyFindings(redis: RedisPort, key: string): Promise<Finding[]> {

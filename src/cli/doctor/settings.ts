@@ -28,7 +28,7 @@ export function settingsFindings(facts: SettingsFacts): Finding[] {
     const names = `${early.slice(0, MAX_NAMES).join(', ')}${early.length > MAX_NAMES ? ' ...' : ''}`;
     findings.push(
       surprises(
-        `As in Celery, a task is lost if its worker is killed while it runs, unless it is a job or has acksLate: enable that for tasks that can safely run twice. Without it: ${names} (${early.length} of ${tasks.length})`,
+        `A task does not run again if its worker is killed while it runs, unless it is a job or has acksLate: enable that for tasks that can safely run twice. Without it: ${names} (${early.length} of ${tasks.length})`,
       ),
     );
   }

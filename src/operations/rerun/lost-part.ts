@@ -1,22 +1,27 @@
 /**
- * Fails the chord of a part that was lost with its worker. The chord's body was in the part's message, so no later run
- * of the part can complete the chord. The part is counted as failed instead, as Celery does if a pool process dies.
+ * Fails the chord of a part that was lost with its worker. The chord's body was in the part's message, so without a record
+ * of the run, no later run can complete the chord. The part is counted as failed instead, as Celery does if a pool process dies.
  *
  * The last of the other parts then fails the body and calls its errbacks. If they have all finished, no message with
  * the body is left, and its failure can be stored only if an event has named it.
  */
 import { randomUUID } from 'node:crypto';
 import type { Backend } from '../../backend/backend.ts';
+import { followCancelled } from '../../canvas/follow-ups/cancelled.ts';
 import { ChordError } from '../../canvas/follow-ups/chord-error.ts';
+import { bodyOf } from '../../canvas/unsent-ids.ts';
 import { TaskRevokedError } from '../../errors.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { Flags } from '../../features/history/flags.ts';
+import type { Envelope } from '../../protocol/envelope.ts';
 import { exceptionRepr, toWireException, type WireException } from '../../protocol/exceptions.ts';
 import { FAILURE, REVOKED, SUCCESS } from '../../protocol/states.ts';
+import { readHeaders } from '../../protocol/task-message.ts';
 import { withTimeout } from '../../util/async/with-timeout.ts';
 import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { storedState, storedStates } from '../state/stored-state.ts';
+import { recordedMessageOf } from './recorded-run.ts';
 
 const WORKER_LOST: WireException = {
   exc_type: 'WorkerLostError',
@@ -85,10 +90,28 @@ export async function revokeLost(ports: OperationsPorts, id: string, formerGroup
   const [backend, stored] = await Promise.all([ports.backend(), storedState(ports, id)]);
   if (stored.isJob || (stored.outcome !== null && stored.outcome !== REVOKED)) return false;
   const [groupId, parentId] = [stored.groupId ?? formerGroupId, stored.parentId];
-  const chord = await chordAwaiting(ports, id, groupId);
-  if (chord !== null) await failLostPart(ports, id, chord);
+  const recorded = await recordedMessageOf(ports, id);
+  if (recorded !== null && !(await recorded.discard())) return false;
+  if (recorded === null || !(await failCanvas(ports, recorded.envelope))) {
+    const chord = await chordAwaiting(ports, id, groupId);
+    if (chord !== null) await failLostPart(ports, id, chord);
+  }
   const result = toWireException(new TaskRevokedError('revoked'));
   if (backend.isEnabled) await backend.store({ taskId: id, state: REVOKED, result, groupId, parentId });
+  return true;
+}
+
+/** Fails the chord and the rest of the chain in a lost task's message. Returns false if this process cannot read them. */
+async function failCanvas(ports: OperationsPorts, envelope: Envelope): Promise<boolean> {
+  const [body, followUps] = await Promise.all([bodyOf(envelope, ports.config), ports.followUps()]);
+  if (body === null || !followUps.backend.isEnabled) return false;
+  const { id, group: groupId, groupIndex } = readHeaders(envelope);
+  await followCancelled(
+    { id, groupId, groupIndex, headers: envelope.headers, ...body.embed },
+    WORKER_LOST,
+    followUps,
+    FAILURE,
+  );
   return true;
 }
 

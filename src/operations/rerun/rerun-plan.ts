@@ -1,7 +1,7 @@
 /**
  * Works out how a failed or lost task can be rerun, without changing anything. The message comes from the first of these
- * sources that has it: the hold of a dead worker, the failures that celeriac workers keep, the dead letters, or a result
- * stored with `result_extended`. Arguments are never reconstructed from a `repr`.
+ * sources that has it: the hold of a dead worker, the record of its run, the failures that celeriac workers keep, the dead
+ * letters, or a result stored with `result_extended`. Arguments are never reconstructed from a `repr`.
  */
 import { newDeliveryTag } from '../../broker/base/delivery-tag.ts';
 import { priorityStep } from '../../broker/base/priorities.ts';
@@ -27,6 +27,7 @@ import { chordAwaiting, failLostPart } from './lost-part.ts';
 import { lostRunOf, type LostRun } from './lost-run.ts';
 import { whyDiscarded, whyNeverRan, type NeverRanPorts } from './never-ran.ts';
 import { storedResult } from './ports.ts';
+import { recordedMessageOf, type RecordedMessage } from './recorded-run.ts';
 import {
   encodingNotes,
   isChanged,
@@ -54,8 +55,8 @@ export interface RerunPlan {
   readonly following: readonly string[];
   /** If the task was lost, the state that its last run left in the result backend. */
   readonly lostState?: string;
-  /** Set if the task was lost, and is sent without the chord that waits for it. */
-  readonly failChord?: () => Promise<void>;
+  /** Deletes the record of a lost run, or fails the chord that waits for a lost task whose message is gone. */
+  readonly endLostRun?: () => Promise<void>;
   /** Builds the message and passes it to `push`. */
   readonly publish: (push: (message: RerunMessage) => Promise<void>) => Promise<void>;
 }
@@ -133,6 +134,8 @@ export async function planRerun(ports: RerunPorts, taskId: string, changes: Chan
     return { taskName: lost.taskName, notes: [lost.isDue ? HELD_NOTE : SCHEDULED_NOTE], requeue: lost.requeue };
   }
   await refuseJob(ports, taskId);
+  const recorded = await recordedMessageOf(ports, taskId);
+  if (recorded !== null) return { ...(await fromRecord(ports, taskId, recorded, changes)), lostState: state };
   const message = await keptMessage();
   const plan = await (message === null
     ? fromResult(ports, taskId, lostCall(taskId, stored), failure, changes)
@@ -142,7 +145,7 @@ export async function planRerun(ports: RerunPorts, taskId: string, changes: Chan
   const chord = message === null ? await chordAwaiting(ports, taskId, stored?.groupId ?? null) : null;
   if (chord === null) return { ...plan, lostState: state, notes };
   notes.push(LOST_PART_NOTE, ...(chord.bodyId === undefined ? [UNKNOWN_BODY_NOTE] : []));
-  return { ...plan, lostState: state, notes, failChord: () => failLostPart(ports, taskId, chord) };
+  return { ...plan, lostState: state, notes, endLostRun: () => failLostPart(ports, taskId, chord) };
 }
 
 async function lostRun(ports: RerunPorts, taskId: string): Promise<LostRun | null> {
@@ -224,6 +227,24 @@ async function fromMessage(
     following: following.map(({ id }) => id),
     publish: (push) => push(rerunMessage(ports, envelope, queues, source)),
   };
+}
+
+async function fromRecord(
+  ports: RerunPorts,
+  taskId: string,
+  recorded: RecordedMessage,
+  changes: Changes,
+): Promise<RerunPlan> {
+  const plan = await fromMessage(
+    ports,
+    taskId,
+    { ...recorded, queues: [recorded.queue], source: { kind: 'result', failedAtMs: undefined } },
+    changes,
+  );
+  const endLostRun = async (): Promise<void> => {
+    if (!(await recorded.discard())) refuse(taskId, 'a worker is storing its failure now. Try again');
+  };
+  return { ...plan, notes: [LOST_NOTE, ...plan.notes], endLostRun };
 }
 
 function callIn(stored: TaskMeta | null): StoredCall | null {

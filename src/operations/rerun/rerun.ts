@@ -4,7 +4,7 @@
  *
  *   step                                          if the client dies after it
  *   1 take the rerun lock, and plan the rerun     the lock expires
- *   2 fail the chord of a lost part               the same
+ *   2 delete a lost run's record or fail a chord  the same
  *   3 mark a rerun from a result as unsent        the same
  *   4 reset the results to PENDING                the kept message, or the flag, shows that it can still be rerun
  *   5 push, and delete the kept message or flag   it is sent; this step is one script
@@ -74,7 +74,7 @@ async function prepareAndSend(
     const plan = await prepare();
     await announceSend(ports.events, taskId);
     if ('requeue' in plan) return (await plan.requeue()) ? plan : refuse(taskId, NOT_REQUEUED);
-    await plan.failChord?.();
+    await plan.endLostRun?.();
     const backend = await ports.backend();
     const results = await FailedResults.read(backend, [taskId, ...plan.following], plan.lostState);
     await plan.publish(async (message) => {

@@ -51,8 +51,8 @@ export function hasNoFollowUps(embed: TaskEmbed): boolean {
 }
 
 /** Returns true if a failed task has no errbacks, chain or chord to notify. */
-export function hasNoFailureFollowUps(embed: TaskEmbed): boolean {
-  return embed.chord === null && !isFollowed({ ...embed, callbacks: embed.errbacks });
+export function hasNoFailureFollowUps({ errbacks, chain, chord }: TaskEmbed): boolean {
+  return chord === null && !isFollowed({ callbacks: errbacks, chain });
 }
 
 export function followUps(ports: FollowUpPorts): FollowUps {

@@ -98,6 +98,14 @@ export class Receiver {
     return decoded instanceof Promise ? decoded.then(read) : read(decoded);
   }
 
+  /** Decodes a message of either protocol, without admitting it. */
+  async read(envelope: Envelope): Promise<{ headers: TaskHeaders; body: TaskBody }> {
+    if (isTaskMessage(envelope)) return { headers: readHeaders(envelope), body: await this.readBody(envelope) };
+    const body = await this.#decodeBody(envelope);
+    if (!isProtocol1Body(body)) throw new UnknownMessage('neither its headers nor its body name a task');
+    return liftProtocol1(envelope, body);
+  }
+
   #decodeBody(envelope: Envelope): unknown {
     return readTaskPayload(envelope, { accept: this.#options.accept, maxBytes: this.#options.maxBodyBytes });
   }

@@ -13,7 +13,7 @@ interface FreedMemoryPorts {
 
 export class FreedMemory implements WorkerFeature {
   readonly #ports: FreedMemoryPorts;
-  /** The messages that store an outcome without having run, such as revoked ones. */
+  /** The messages that store an outcome without running here, such as revoked ones and those of a dead worker. */
   readonly #discarded = new Set<Delivery>();
 
   constructor(ports: FreedMemoryPorts) {
@@ -21,8 +21,8 @@ export class FreedMemory implements WorkerFeature {
     ports.credit.open(() => this.#unfinishedBytes());
   }
 
-  ending({ startedAt, delivery }: Request): undefined {
-    if (startedAt === null) this.#discarded.add(delivery);
+  ending({ workerPid, delivery }: Request): undefined {
+    if (workerPid === null) this.#discarded.add(delivery);
   }
 
   settled(delivery: Delivery): void {

@@ -8,7 +8,7 @@ import { testWorker } from '../../support/worker.ts';
 
 const server = useRedis();
 
-test('task-cancelled is the last event of each task that a cold shutdown interrupts', async () => {
+test('the last event of a task that a cold shutdown interrupts is task-cancelled, or task-failed after an early ack', async () => {
   const url = server.freshDb();
   const app = new Celeriac('test', { brokerUrl: url, resultBackend: url, workerSendTaskEvents: true });
   const running = new Set<string>();
@@ -40,30 +40,38 @@ test('task-cancelled is the last event of each task that a cold shutdown interru
   await until('both run', () => running.size === 2);
   await worker.stop('cold');
   await until('its last event', () => isOffline);
-  const life = ['task-received', 'task-started', 'task-cancelled'];
-  expect(ids.map((id) => heard[id])).toEqual([life, life]);
+  const life = ['task-received', 'task-started'];
+  expect(ids.map((id) => heard[id])).toEqual([
+    [...life, 'task-failed'],
+    [...life, 'task-cancelled'],
+  ]);
 });
 
-test('a cold shutdown requeues acknowledged tasks that have not started because the event loop was busy', async () => {
-  const url = server.freshDb();
-  const app = new Celeriac('test', { brokerUrl: url, resultBackend: url });
-  const count = 200;
-  let begun = 0;
-  let stopped: Promise<void> | undefined;
-  const task = app.task('tasks.compute', () => {
-    begun += 1;
-    const end = performance.now() + 20;
-    while (performance.now() < end);
-    stopped ??= worker.stop('cold');
-  });
-  const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
-  await Promise.all(Array.from({ length: count }, () => client.sendTask(task.name)));
-  const worker = testWorker(app, { concurrency: count });
-  await worker.start();
-  await until('it is told to stop', () => stopped !== undefined);
-  await stopped;
-  const redis = testPort(url);
-  const back = Number(await redis.command('LLEN', 'celery'));
-  expect(begun + back).toBe(count);
-  expect(back).toBeGreaterThan(0);
-});
+test.each([false, true])(
+  'a cold shutdown requeues acknowledged tasks that have not started because the event loop was busy (errback: %s)',
+  async (hasErrback) => {
+    const url = server.freshDb();
+    const app = new Celeriac('test', { brokerUrl: url, resultBackend: url });
+    const count = 200;
+    let begun = 0;
+    let stopped: Promise<void> | undefined;
+    const task = app.task('tasks.compute', () => {
+      begun += 1;
+      const end = performance.now() + 20;
+      while (performance.now() < end);
+      stopped ??= worker.stop('cold');
+    });
+    const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+    const options = hasErrback ? { linkError: client.signature('tasks.alarm').set({ queue: 'alarms' }) } : {};
+    await Promise.all(Array.from({ length: count }, () => client.sendTask(task.name, options)));
+    const worker = testWorker(app, { concurrency: count });
+    await worker.start();
+    await until('it is told to stop', () => stopped !== undefined);
+    await stopped;
+    const redis = testPort(url);
+    const back = Number(await redis.command('LLEN', 'celery'));
+    expect(begun + back).toBe(count);
+    expect(back).toBeGreaterThan(0);
+    expect(await redis.command('KEYS', 'celeriac:runn*')).toEqual([]);
+  },
+);

@@ -11,6 +11,7 @@ import { autoClose, keepForFile, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { findPython, python, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
+import { setGoneSince } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
 
 type Document<Name extends keyof typeof documents> = z.output<(typeof documents)[Name]>;
@@ -270,6 +271,8 @@ print('null')`,
       }),
     );
     await Promise.all([listed('late-node', 'SUCCESS'), listed('lost-job', 'FAILURE')]);
+    // No worker fails the lost task during this test, however long it takes.
+    await setGoneSince(app.broker, Date.now() / 1000 + 3600);
     const [late, chord] = await Promise.all([expectEverywhere('late-python', 'PENDING'), workflow('dead-body')]);
     expect(late).toMatchObject({ waits_for: { kind: 'recovery' }, worker: { name: 'main@python', is_alive: false } });
     await listed('later-python', 'PENDING');
@@ -335,9 +338,10 @@ print('null')`,
     const rerun = async (body: object): Promise<Document<'RerunResult'>> =>
       (await api.ask(keyOf('root'), 'POST', '/history/rerun', body)).body as Document<'RerunResult'>;
     const reasons = async (body: object): Promise<string[]> => (await rerun(body)).refused.map(({ reason }) => reason);
-    expect(await Promise.all(LANGUAGES.map((language) => reasons({ ids: [`early-${language}`] })))).toEqual(
-      LANGUAGES.map(() => [expect.stringMatching(/lost with its worker.*result_extended and task_track_started/u)]),
-    );
+    expect(await reasons({ ids: ['early-python'] })).toEqual([
+      expect.stringMatching(/lost with its worker.*result_extended and task_track_started/u),
+    ]);
+    expect(await app.history.rerun('early-node', { dryRun: true })).toMatchObject({ taskName: 'tasks.gated' });
     expect(await reasons({ ids: ['lost-job'] })).toEqual([expect.stringMatching(/is a job, so restart it instead$/u)]);
     expect(await reasons({ ids: ['late-python'], args: [1] })).toEqual([expect.stringContaining('cannot be changed')]);
     // The held message itself is requeued, once, so that no copy is left for the visibility timeout.
@@ -352,7 +356,7 @@ print('null')`,
     ]);
     expect(await named()).toEqual([['main@node loses'], [['main@node', null]]]);
 
-    // The events of a celeriac worker name the body, so its caller gets the failure although no part is left.
+    // The record of the run names the body, so its caller gets the failure although no part is left.
     await celeriac('queues', 'revoke', 'early-node');
     await expect(app.asyncResult('dead-body').get({ timeout: 30 })).rejects.toThrow(
       /early-node raised WorkerLostError/u,

@@ -1,8 +1,8 @@
 /** An in-process worker of the crash sweep. It runs one task at a time, and the test adds its queues one by one. */
 import { FEATURES } from '../../../src/app/app.ts';
 import { composeWorker } from '../../../src/app/worker.ts';
-import type { Channel } from '../../../src/broker/channel.ts';
 import { Celeriac } from '../../../src/index.ts';
+import type { Parts } from '../../../src/worker/parts.ts';
 import { CoreWorker } from '../../../src/worker/worker.ts';
 import { keepingLogger } from '../quiet-logger.ts';
 import type { Role } from './effects.ts';
@@ -13,7 +13,7 @@ export class SweepWorker {
   readonly queues: string[] = [];
   readonly #app: Celeriac;
   readonly #worker: CoreWorker;
-  #channel!: () => Channel;
+  #parts!: Parts;
 
   constructor(role: Role, url: string, probe: Probe) {
     const app = new Celeriac('shop', {
@@ -40,13 +40,24 @@ export class SweepWorker {
     } as const;
     this.#app = app;
     this.#worker = new CoreWorker(app, options, FEATURES, (parts) => {
-      this.#channel = () => parts.channel;
+      this.#parts = parts;
       return composeWorker(parts);
     });
   }
 
   get instance(): string {
-    return this.#channel().instance;
+    return this.#parts.channel.instance;
+  }
+
+  /** The number of tasks that have started here, and whether one of them is unfinished. */
+  get load(): { readonly started: number; readonly isBusy: boolean } {
+    const { processed, active } = this.#worker.state;
+    return { started: processed, isBusy: active.size > 0 };
+  }
+
+  /** Does what the maintenance would, which a victim lacks. */
+  endLostRuns(): void {
+    this.#parts.lostRuns.check();
   }
 
   async start(): Promise<void> {
@@ -55,7 +66,7 @@ export class SweepWorker {
 
   async consume(queue: string): Promise<void> {
     this.queues.push(queue);
-    await this.#channel().consumed.add(this.#app.queues.get(queue));
+    await this.#parts.channel.consumed.add(this.#app.queues.get(queue));
   }
 
   stop(): Promise<void> {

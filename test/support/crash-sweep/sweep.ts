@@ -1,6 +1,5 @@
 /** Finds the crash points of a kind of call in a run without a crash, and then crashes a worker at each of them. */
-import { CrashRun, type Database, type Order } from './crash-run.ts';
-import type { Kind } from './kinds.ts';
+import type { CrashRun, Database, Order } from './crash-run.ts';
 
 export interface Sweep {
   readonly points: readonly string[];
@@ -15,10 +14,13 @@ export interface Sweep {
 const MAX_FAULTS = 10;
 
 /** @param databases - one for each concurrent run */
-export async function sweep(kind: Kind, databases: readonly [Database, ...Database[]]): Promise<Sweep> {
+export async function sweep(
+  newRun: (database: Database) => Pick<CrashRun, 'run'>,
+  databases: readonly [Database, ...Database[]],
+): Promise<Sweep> {
   const [missed, late, faults]: [string[], string[], string[]] = [[], [], []];
   const run = async (database: Database, point: string | undefined, order: Order) => {
-    const report = await new CrashRun(kind, database).run(point, order);
+    const report = await newRun(database).run(point, order);
     faults.push(...report.faults.map((fault) => `${point ?? 'no crash'}, recovered ${order}: ${fault}`));
     return report;
   };

@@ -1,4 +1,5 @@
 /** The tasks of the crash sweep. They report each side effect, so that the sweep can count how often it has happened. */
+import { once } from 'node:events';
 import { chain, chord, type Celeriac, type Signature, type TaskContext } from '../../../src/index.ts';
 
 export const FIRST_QUEUE = 'celery';
@@ -33,6 +34,9 @@ export const approval = (app: Celeriac): Signature =>
 
 export const plain = (app: Celeriac): Signature => app.signature('plain').set({ immutable: true, queue: PLAIN_QUEUE });
 
+export const effect = (app: Celeriac, name: string): Signature =>
+  app.signature('effect', { args: [name] }).set({ immutable: true, queue: name });
+
 export function defineTasks(app: Celeriac, probe: Probe): void {
   const options = { bind: true, job: true } as const;
   const step = (task: TaskContext, name: string) => task.step(name, () => probe.effect(name));
@@ -55,6 +59,13 @@ export function defineTasks(app: Celeriac, probe: Probe): void {
   app.task('plain', () => {
     probe.effect('plain');
     return RESULT;
+  });
+  app.task('effect', (name: string) => probe.effect(name));
+  app.task('early', { bind: true }, async (task, run: string) => {
+    probe.effect(task.request.retries === 0 ? 'pay' : 'pay again');
+    if (run === 'hangs') await once(task.signal, 'abort');
+    if (run === 'retries' && task.request.retries === 0) task.retry({ countdown: 0, queue: 'retry' });
+    if (run === 'is replaced') await task.replace(effect(app, 'pack'));
   });
   app.task('one step', options, async (task, name: string) => {
     await step(task, name);

@@ -66,6 +66,7 @@ export function childRuntime({ app, features, logger, calls, runOf }: ChildRunti
     countResultWait: (run, change) =>
       void calls.make({ verb: 'wait', run: Number(run), change }).catch(() => undefined),
     hasRoom: async (run) => (await calls.make({ verb: 'room', run: Number(run) })) === true,
+    mayReplace: async (run) => (await calls.make({ verb: 'replace', run: Number(run) })) === true,
     sendEvent: async (type, fields) => {
       await calls.make({ verb: 'event', type }, dumps(fields));
     },

@@ -85,6 +85,10 @@ export class ChildCalls {
         const request = this.#options.requestOf(call.run);
         return request !== undefined && runtime.hasRoom?.(request);
       }
+      case 'replace': {
+        const request = this.#options.requestOf(call.run);
+        return request === undefined || runtime.mayReplace?.(request);
+      }
       case 'value':
         if (!KEY_VALUE_METHODS.includes(call.method)) throw new IllegalStateError(`there is no ${call.method}`);
         return callKeyValue(await runtime.values(this.#options.requestOf(call.run)), call.method, call.args);

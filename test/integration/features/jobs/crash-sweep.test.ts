@@ -1,12 +1,13 @@
 /**
  * Kills a worker after each Redis command that it sends for a call, and lets another worker take over. The call must end
  * as it would without a crash, leave no message, and repeat no step whose outcome Redis has. The exceptions are in
- * test/support/crash-sweep/effects.ts.
+ * test/support/crash-sweep/effects.ts. A call that is acknowledged early may fail instead (early-run.ts there).
  */
 import { beforeAll, expect, test } from '@jest/globals';
 import { LeaseManager } from '../../../../src/broker/leases/lease-manager.ts';
 import { testPort } from '../../../support/channel.ts';
-import type { Database } from '../../../support/crash-sweep/crash-run.ts';
+import { CrashRun, type Database } from '../../../support/crash-sweep/crash-run.ts';
+import { EARLY_IN_CHAIN, EarlyRun, OTHER_EARLY, type EarlyKind } from '../../../support/crash-sweep/early-run.ts';
 import { WITH_REPLACEMENT, WITHOUT_REPLACEMENT, type Kind } from '../../../support/crash-sweep/kinds.ts';
 import { sweep } from '../../../support/crash-sweep/sweep.ts';
 import { useRedis } from '../../../support/fixture.ts';
@@ -27,7 +28,7 @@ beforeAll(() => {
 });
 
 async function survivesEachCrash(_: string, kind: Kind): Promise<void> {
-  const { points, missed, late, faults } = await sweep(kind, databases);
+  const { points, missed, late, faults } = await sweep((database) => new CrashRun(kind, database), databases);
   expect(faults).toEqual([]);
   // Even the shortest job is fetched, registered, started, stored and acknowledged.
   const reached = points.filter((point) => !missed.includes(point));
@@ -39,3 +40,14 @@ async function survivesEachCrash(_: string, kind: Kind): Promise<void> {
 test.each(Object.entries(WITH_REPLACEMENT))('%s survives a crash after any command', survivesEachCrash);
 
 releaseTest.each(Object.entries(WITHOUT_REPLACEMENT))('%s survives a crash after any command', survivesEachCrash);
+
+async function hasOneEnd(_: string, kind: EarlyKind): Promise<void> {
+  const { points, missed, faults } = await sweep((database) => new EarlyRun(kind, database), databases);
+  expect(faults).toEqual([]);
+  const expected = kind.run === 'hangs' ? ['take-run #1', 'delete-run #1'] : ['fetch #1', 'update-runs #1'];
+  expect(points.filter((point) => !missed.includes(point))).toEqual(expect.arrayContaining(expected));
+}
+
+test.each(Object.entries(EARLY_IN_CHAIN))('%s has one end after a crash at any command', hasOneEnd);
+
+releaseTest.each(Object.entries(OTHER_EARLY))('%s has one end after a crash at any command', hasOneEnd);

@@ -42,7 +42,10 @@ test('the ack of a message from a blocking pop does not overtake an ack that is 
   const unacked = unackedWith(() => (sent.resolve(true), reply.promise));
   const claim = new Claim(unacked, 'second');
   const order: string[] = [];
-  const acks = [unacked.ack('first').then(() => order.push('first')), claim.ack().then(() => order.push('second'))];
+  const acks = [
+    unacked.ack('first').then(() => order.push('first')),
+    claim.ack('second').then(() => order.push('second')),
+  ];
   claim.markSent();
   claim.markReplied('second');
   await sent.promise;

@@ -15,7 +15,7 @@ import { Celeriac } from '../../../../src/app/app.ts';
 import { EventDispatcher } from '../../../../src/events/dispatcher.ts';
 import type { Event } from '../../../../src/events/event.ts';
 import { encodeMeta, type ResultRecord } from '../../../../src/protocol/result-meta.ts';
-import type { Outcome } from '../../../../src/tasks/outcome/outcome.ts';
+import { lostForGood, type Outcome } from '../../../../src/tasks/outcome/outcome.ts';
 import { LimitedSet } from '../../../../src/util/values/limited-set.ts';
 import { LamportClock } from '../../../../src/util/values/lamport-clock.ts';
 import { followUps } from '../../../../src/worker/canvas/follow-ups.ts';
@@ -175,6 +175,13 @@ test.each<[what: string, outcome: Outcome, options: object, steps: string[]]>([
     'lost, late, retryOnWorkerLost, at the last attempt',
     lost,
     { ...late, retryOnWorkerLost: true, rejectOnWorkerLost: true, maxRetries: 0 },
+    ['FAILURE', 'ack'],
+  ],
+  ['lost for good, early, retryOnWorkerLost', lostForGood('gone'), { retryOnWorkerLost: true }, ['FAILURE']],
+  [
+    'lost for good, late, rejectOnWorkerLost',
+    lostForGood('gone'),
+    { ...late, rejectOnWorkerLost: true },
     ['FAILURE', 'ack'],
   ],
 ])(
