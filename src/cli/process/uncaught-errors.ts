@@ -1,37 +1,88 @@
 /**
  * Handles unhandled rejections and uncaught exceptions, which would normally terminate the Node.js process.
  *
- * If the error comes from a task's async context, it is logged and the worker keeps running, because exiting would also
- * kill all other running tasks. The outcome of the task is not affected; the task may have finished long ago.
+ *   the error                            what happens
+ *   of a task's file or program          the task fails if it still runs, because its output is missing
+ *   any other of a task                  it is only logged. It may be that of a shared connection that the task has opened
+ *   outside any task                     the process exits, and other workers recover its messages
  *
- * Any other error may be a bug in celeriac that has left inconsistent state. It is logged as critical and the process
- * exits. Other workers then recover its messages. The exception is a file that the garbage collector has closed.
- *
- * An error thrown in a bare `queueMicrotask` callback also exits the process, because Node.js keeps no async context
- * for it.
+ * An error outside any task may be a bug in celeriac that has left inconsistent state, or a broken connection that only a
+ * restart opens again. The exception is a file that the garbage collector has closed. An error thrown in a bare
+ * `queueMicrotask` callback counts as outside any task, because Node.js keeps no async context for it.
  */
 import type { RootLogger } from '../../log.ts';
-import { findCurrentTask } from '../../tasks/context/context.ts';
+import { findCurrentTask, partsOf, type CoreContext } from '../../tasks/context/context.ts';
+import { onBehalfOf } from '../../tasks/context/on-behalf.ts';
+import { noteRejection, type Rejection } from '../../tasks/context/unhandled-rejections.ts';
+import { readSafely } from '../../tasks/outcome/failure.ts';
 import { flushTelemetry } from '../../tasks/tracing/flush.ts';
 import { isCollectedFile, surviveCollectedFiles } from '../../worker/pool/base/collected-files.ts';
+import type { CoreWorker } from '../../worker/worker.ts';
 
-/** @param beforeExit - called while the log is still open. */
-export function handleUncaughtErrors(logger: RootLogger, beforeExit?: () => void): void {
+export function handleUncaughtErrors(logger: RootLogger, worker?: Pick<CoreWorker, 'failRun' | 'beforeCrash'>): void {
   surviveCollectedFiles(logger);
-  const report = (what: string, error: unknown): void => {
-    if (isCollectedFile(error)) return;
-    const task = findCurrentTask();
+  const rejections = new WeakMap<Promise<unknown>, Rejection>();
+  let exiting: Promise<void> | undefined;
+  const exit = async (): Promise<void> => {
+    try {
+      await worker?.beforeCrash();
+      // Otherwise the line that explains the crash could be lost.
+      await Promise.all([logger.close(), flushTelemetry()]);
+    } finally {
+      process.exit(1);
+    }
+  };
+  /** Returns the tasks that the error must fail. */
+  const report = (what: string, error: unknown): readonly CoreContext[] => {
+    if (isCollectedFile(error)) return [];
+    const tasks = responsibleTasks();
+    const [task] = tasks;
     if (task === undefined) {
       logger.critical(`${what} outside of any task; this process exits`, { error });
-      beforeExit?.();
-      // Wait for the log and the telemetry to be written before exiting. Otherwise the line logged above, which
-      // explains the crash, could be lost.
-      void Promise.all([logger.close(), flushTelemetry()]).finally(() => process.exit(1));
-      return;
+      exiting ??= exit();
+      return [];
     }
     const { id } = task.request;
-    logger.error(`${what} left behind by task ${task.name}[${id}]`, { error, task_id: id, task_name: task.name });
+    const others = tasks.length > 1 ? ` and ${tasks.length - 1} more of its batch` : '';
+    logger.error(`${what} left behind by task ${task.name}[${id}]${others}`, {
+      error,
+      task_id: id,
+      task_name: task.name,
+    });
+    return isOfFileOrProgram(error) ? tasks.map(outermost) : [];
   };
-  process.on('unhandledRejection', (reason) => report('Unhandled rejection', reason));
-  process.on('uncaughtException', (error) => report('Uncaught exception', error));
+  process.on('uncaughtException', (error) => {
+    for (const task of report('Uncaught exception', error)) worker?.failRun(task, error);
+  });
+  process.on('unhandledRejection', (reason, promise) => {
+    const rejection = { reason, isHandled: false };
+    rejections.set(promise, rejection);
+    for (const task of report('Unhandled rejection', reason)) noteRejection(task, rejection);
+  });
+  process.on('rejectionHandled', (promise) => {
+    const rejection = rejections.get(promise);
+    if (rejection !== undefined) rejection.isHandled = true;
+  });
+}
+
+function responsibleTasks(): readonly CoreContext[] {
+  const [owners, current] = [onBehalfOf() as readonly CoreContext[], findCurrentTask()];
+  return owners.length > 0 || current === undefined ? owners : [current];
+}
+
+/** Returns the task in whose run a direct or eager call was made. */
+function outermost(task: CoreContext): CoreContext {
+  const { caller } = partsOf(task);
+  return caller === undefined ? task : outermost(caller);
+}
+
+/**
+ * A file's error begins with its code, as in "ENOSPC: no space left on device, write". A socket's begins with the system
+ * call, as in "write EPIPE". A program has either not started, or `exec` reports its failure with its command.
+ */
+function isOfFileOrProgram(error: unknown): boolean {
+  const [code, syscall, message, cmd] = ['code', 'syscall', 'message', 'cmd'].map((name) => readSafely(error, name));
+  if (typeof syscall !== 'string' || typeof code !== 'string' || typeof message !== 'string')
+    return typeof cmd === 'string';
+  return syscall.startsWith('spawn') || message.startsWith(`${code}: `);
 }

@@ -8,6 +8,7 @@
  *   in reverse order, then closed.
  */
 import { IllegalStateError } from '../../errors.ts';
+import { runOnBehalfOf } from './on-behalf.ts';
 
 /** Defines a resource. A run opens each definition object at most once. `Task` is the type of the running task. */
 export interface Resource<Handle, Task = unknown> {
@@ -132,7 +133,7 @@ export class RunResources<Task> {
 
   async #attempt(what: string, { name = 'a resource' }: Resource<unknown>, work: () => unknown): Promise<void> {
     try {
-      await work();
+      await runOnBehalfOf([this.#task], work);
     } catch (error) {
       this.#report(`could not ${what} ${name}`, error);
     }

@@ -23,6 +23,7 @@ function pairs(handler: BatchHandler, waitSeconds = 3600) {
   return (item: unknown, { signal } = new AbortController()) =>
     new Promise((resolve, reject) => {
       batches.join({ name: 't', size: 2, waitSeconds, handler, warn: String }, '', {
+        context: {},
         item,
         request,
         signal,
