@@ -4,13 +4,17 @@
  * Counterpart: kombu/transport/virtual/base.py (Message, prepare_message, decode_body), 5.6.2.
  * `headers` and `properties` are the parsed objects, not copies, so mutating them changes the envelope.
  */
-import { DecodeError } from '../errors.ts';
+import { DecodeError, EncodeError } from '../errors.ts';
 import { decodeBase64 } from './values/bytes.ts';
 import { decompress } from './compression/compression.ts';
 import { dumps, loads, type LoadJson } from './serializers/json.ts';
+import { skipValue } from './serializers/json-scan.ts';
 import { decodePayload } from './serializers/serializers.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { transient } from '../util/values/transient.ts';
+
+/** Maximum nesting depth of an envelope. Python's parser fails at somewhat less than 1,000 levels, and real messages stay far below 100. */
+const MAX_DEPTH = 100;
 
 export interface Envelope {
   /** The payload, in the encoding named by `properties.body_encoding`. */
@@ -68,16 +72,42 @@ export function toEnvelope(message: unknown): Envelope {
 
 /**
  * Serializes an envelope byte for byte as Python would, with the same key order and only ASCII characters.
- * @throws EncodeError if a header or property cannot be serialized.
+ * @throws EncodeError if a header or property cannot be serialized, or is too deep for a worker.
  */
 export function encodeEnvelope(envelope: Envelope): string {
-  return dumps({
+  const text = dumps({
     body: envelope.body,
     'content-encoding': envelope.contentEncoding,
     'content-type': envelope.contentType,
     headers: envelope.headers,
     properties: envelope.properties,
   });
+  try {
+    checkEnvelopeDepth(text);
+  } catch (cause) {
+    throw new EncodeError(
+      `a header, a stamp or a job's metadata is nested more than ${MAX_DEPTH - 2} levels deep, which no worker reads. Pass it as an argument`,
+      { cause },
+    );
+  }
+  return text;
+}
+
+/**
+ * Checks the text, not the parsed value. If an object repeats a key, parsing keeps only the last value, but Python still
+ * has to parse the dropped one. Counting brackets first skips the scan for ordinary messages.
+ * @throws DecodeError
+ */
+export function checkEnvelopeDepth(text: string): void {
+  if (count(text, '{') + count(text, '[') > MAX_DEPTH) skipValue(text, 0, { maxDepth: MAX_DEPTH });
+}
+
+/** Counts the occurrences of a character, and stops once there are more than MAX_DEPTH. */
+function count(text: string, character: string): number {
+  let found = 0;
+  for (let at = text.indexOf(character); at !== -1 && found <= MAX_DEPTH; at = text.indexOf(character, at + 1))
+    found += 1;
+  return found;
 }
 
 /**

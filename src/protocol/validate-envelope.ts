@@ -5,17 +5,10 @@
  */
 import { DecodeError } from '../errors.ts';
 import { isPlainObject } from '../util/values/objects.ts';
-import { toEnvelope, type Envelope } from './envelope.ts';
+import { checkEnvelopeDepth, toEnvelope, type Envelope } from './envelope.ts';
 import { normalizeHeaders } from './redelivery.ts';
-import { skipValue } from './serializers/json-scan.ts';
+import { parsableJson } from './serializers/json-limits.ts';
 import { loads } from './serializers/json.ts';
-import { decodeUtf8 } from './values/bytes.ts';
-
-/**
- * Maximum JSON nesting depth. Python's parser fails at somewhat less than 1,000 levels, and real messages stay far
- * below 100.
- */
-const MAX_DEPTH = 100;
 
 export interface ValidMessage {
   /** The envelope's JSON, in a form that kombu can restore. */
@@ -35,24 +28,13 @@ export interface ValidMessage {
  * @throws DecodeError with the reason.
  */
 export function validateEnvelope(message: Uint8Array | string): ValidMessage {
-  const text = typeof message === 'string' ? message : decodeUtf8(message);
-  // Check the JSON nesting depth on the raw text, not on the parsed value. If an object repeats a key, parsing keeps
-  // only the last value, but Python still has to parse the dropped one and fails if that is nested too deeply. Counting
-  // brackets first skips this scan for ordinary messages.
-  if (count(text, '{') + count(text, '[') > MAX_DEPTH) skipValue(text, 0, { maxDepth: MAX_DEPTH });
+  const text = parsableJson(message);
+  checkEnvelopeDepth(text);
   const parsed = loads(text);
   const isRewritten = isPlainObject(parsed) && (parsed['headers'] ?? null) === null;
   const envelope = toEnvelope(isRewritten ? { ...parsed, headers: {} } : parsed);
   checkProperties(envelope.properties);
   return { raw: isRewritten ? normalizeHeaders(text) : text, envelope, isRewritten };
-}
-
-/** Counts the occurrences of a character, and stops once there are more than MAX_DEPTH. */
-function count(text: string, character: string): number {
-  let found = 0;
-  for (let at = text.indexOf(character); at !== -1 && found <= MAX_DEPTH; at = text.indexOf(character, at + 1))
-    found += 1;
-  return found;
 }
 
 function checkProperties({ delivery_info: info, delivery_tag: tag, priority }: Envelope['properties']): void {

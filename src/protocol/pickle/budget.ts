@@ -2,26 +2,27 @@
  * Limits the memory for the value of a pickle. One byte can create a container, and two can repeat a large value, so a
  * small pickle could otherwise exhaust the heap.
  */
+import { DecodeMemory } from '../values/decode-memory.ts';
 import { UnsupportedValueError } from '../values/unsupported-value.ts';
 
 const BASE_BYTES = 64 * 1024 * 1024;
 /** JSON needs up to 21 bytes of memory for each of its bytes, and a pickle of the same value can be a third shorter. */
 const BYTES_PER_INPUT_BYTE = 32;
 
-/** Approximate sizes in V8, in bytes, with the reference from the parent. */
-export const Size = { scalar: 8, list: 56, dict: 64, object: 128, set: 224 } as const;
-
 export class Budget {
+  readonly #memory = new DecodeMemory();
   #left: number;
 
   constructor(inputBytes: number) {
     this.#left = BASE_BYTES + BYTES_PER_INPUT_BYTE * inputBytes;
+    // Its strings are copied into the heap.
+    this.#memory.reserve(inputBytes);
   }
 
   /** @throws DecodeError if the budget is used up */
   spend(bytes: number, onWhat: 'objects' | 'copies'): void {
     this.#left -= bytes;
-    if (this.#left >= 0) return;
+    if (this.#left >= 0) return this.#memory.reserve(bytes);
     throw new UnsupportedValueError(
       onWhat === 'copies'
         ? 'the pickle is too large when its shared values are written out'

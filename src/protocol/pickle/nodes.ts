@@ -2,7 +2,7 @@
  * The graph that parse.ts builds and read.ts interprets. Plain data already has its final form in it, so reading a
  * pickle needs about as much memory as its value.
  */
-import { Size } from './budget.ts';
+import { Size } from '../values/decode-memory.ts';
 
 /** Lists and tuples are both arrays. Nodes can be shared, and the graph can contain cycles. */
 export type Node = null | boolean | number | bigint | string | Buffer | Node[] | Dict | SetNode | Name | Call;

@@ -6,7 +6,8 @@
 import { decodeUtf8 } from '../values/bytes.ts';
 import { defineOwn, setOwn } from '../values/own-property.ts';
 import { isTooLongInt, narrowInt } from '../values/python-number.ts';
-import { Size, type Budget } from './budget.ts';
+import { DecodeMemory, Size } from '../values/decode-memory.ts';
+import type { Budget } from './budget.ts';
 import { Call, isDict, Name, OTHER_ENTRIES, SetNode, sizeOf, type Dict, type Node } from './nodes.ts';
 import { Op } from './opcodes.ts';
 import { decodeLong, decodeText } from './scalars.ts';
@@ -31,12 +32,14 @@ export function parsePickle(data: Buffer, budget: Budget): Graph {
 
 /**
  * Returns a memo with a free entry for each index that the pickle reads. Python memoizes every container and string,
- * and refers back to few of them.
+ * and refers back to few of them. This pass also refuses too many containers, before the first is built.
  */
 function emptyMemo(data: Buffer, budget: Budget): Map<number, Node | undefined> {
   const memo = new Map<number, Node | undefined>();
   const scanner = new Scanner(data);
+  const memory = new DecodeMemory();
   for (let opcode = scanner.next(); opcode !== Op.STOP; opcode = scanner.next()) {
+    if (opcode === Op.EMPTY_DICT || opcode === Op.EMPTY_LIST) memory.reserve(Size.list);
     if ((opcode !== Op.BINGET && opcode !== Op.LONG_BINGET) || memo.has(scanner.uint())) continue;
     budget.spend(Size.dict, 'objects');
     memo.set(scanner.uint(), undefined);

@@ -6,9 +6,10 @@
 import { UnsupportedValueError } from '../values/unsupported-value.ts';
 import { toBuffer } from '../values/bytes.ts';
 import { TimeZone } from '../values/durations-and-zones.ts';
-import { MAX_DEPTH } from '../values/encodable.ts';
+import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
-import { Budget, Size } from './budget.ts';
+import { Size } from '../values/decode-memory.ts';
+import { Budget } from './budget.ts';
 import { CLASSES, type Parts } from './classes.ts';
 import {
   attributeOf,
@@ -125,7 +126,7 @@ class Reader {
     // Return a copy. The parser's Buffer is a slice of the whole pickle, and would keep all of it from being garbage
     // collected.
     if (Buffer.isBuffer(node)) return Buffer.from(node);
-    if (depth > MAX_DEPTH) {
+    if (depth > MAX_READ_DEPTH) {
       throw new UnsupportedValueError(`the pickle contains itself, or is nested more than ${MAX_DEPTH} levels deep`);
     }
     if (Array.isArray(node)) return this.#items(node, depth, isCopy);

@@ -7,7 +7,7 @@
  * uses it only for input that `JSON.parse` would reject or parse differently.
  */
 import { DecodeError } from '../../errors.ts';
-import { MAX_DEPTH } from '../values/encodable.ts';
+import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
 import { decodeTyped } from './json-types.ts';
 import { setOwn } from '../values/own-property.ts';
 import { parseDecimalInt } from '../values/python-number.ts';
@@ -106,7 +106,7 @@ class JsonParser {
   }
 
   #enter(depth: number): void {
-    if (depth > MAX_DEPTH) {
+    if (depth > MAX_READ_DEPTH) {
       throw new UnsupportedValueError(`JSON is nested more than ${MAX_DEPTH} levels deep, at character ${this.#at}`);
     }
     this.#at += 1;

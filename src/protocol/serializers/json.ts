@@ -8,7 +8,15 @@
  */
 import { types } from 'node:util';
 import { DecodeError } from '../../errors.ts';
-import { enterObject, mapKey, MAX_DEPTH, Refusal, assertEncodable, toEncodeError } from '../values/encodable.ts';
+import {
+  enterObject,
+  mapKey,
+  MAX_DEPTH,
+  MAX_READ_DEPTH,
+  Refusal,
+  assertEncodable,
+  toEncodeError,
+} from '../values/encodable.ts';
 import { JsonOutput } from './json-output.ts';
 import { parsePythonJson } from './json-parser.ts';
 import { encodeTyped } from './json-types.ts';
@@ -33,7 +41,7 @@ export function loads(text: string): unknown {
   } catch {
     return parsePythonJson(text); // accepts NaN and Infinity, or throws a precise DecodeError
   }
-  return isAsInPython(value, MAX_DEPTH) ? value : parsePythonJson(text);
+  return isAsInPython(value, MAX_READ_DEPTH) ? value : parsePythonJson(text);
 }
 
 /** Like `loads`, for a value that user code gets. @throws DecodeError */

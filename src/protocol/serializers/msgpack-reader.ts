@@ -7,7 +7,8 @@
  */
 import { DecodeError } from '../../errors.ts';
 import { decodeUtf8 } from '../values/bytes.ts';
-import { MAX_DEPTH } from '../values/encodable.ts';
+import { DecodeMemory, Size } from '../values/decode-memory.ts';
+import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
 import { narrowInt } from '../values/python-number.ts';
 
@@ -15,6 +16,7 @@ const TIMESTAMP_EXTENSION = -1;
 
 class MsgpackReader {
   readonly #data: Buffer;
+  readonly #memory = new DecodeMemory();
   #at = 0;
 
   constructor(data: Buffer) {
@@ -111,12 +113,14 @@ class MsgpackReader {
 
   #string(size: number): string {
     const start = this.#take(size);
+    this.#memory.reserve(Size.text + size);
     return decodeUtf8(this.#data.subarray(start, this.#at));
   }
 
   /** Returns a copy of the bytes, so that the value does not keep the whole message buffer in memory. */
   #bytes(size: number): Buffer {
     const start = this.#take(size);
+    this.#memory.reserve(Size.set);
     return Buffer.from(this.#data.subarray(start, this.#at));
   }
 
@@ -124,6 +128,7 @@ class MsgpackReader {
     const type = this.#data.readInt8(this.#take(1));
     const start = this.#take(size);
     if (type !== TIMESTAMP_EXTENSION) this.#fail(`extension type ${type} is not known`);
+    this.#memory.reserve(Size.object);
     let seconds: number;
     let nanoseconds = 0;
     if (size === 4) {
@@ -143,14 +148,17 @@ class MsgpackReader {
   }
 
   #enter(count: number, bytesEach: number, depth: number): void {
-    if (depth > MAX_DEPTH) this.#fail(`it is nested more than ${MAX_DEPTH} levels deep`);
+    if (depth > MAX_READ_DEPTH) this.#fail(`it is nested more than ${MAX_DEPTH} levels deep`);
     if (count * bytesEach > this.#data.length - this.#at) this.#fail('it ends too early');
+    this.#memory.reserve(Size.dict + count * Size.scalar);
   }
 
   #array(count: number, depth: number): unknown[] {
     this.#enter(count, 1, depth);
-    const items: unknown[] = [];
-    for (let index = 0; index < count; index += 1) items.push(this.#value(depth + 1));
+    // An array that grows by `push` takes room for at least 17 items.
+    // oxlint-disable-next-line unicorn/no-new-array -- the argument is the length
+    const items = new Array<unknown>(count);
+    for (let index = 0; index < count; index += 1) items[index] = this.#value(depth + 1);
     return items;
   }
 

@@ -9,8 +9,10 @@ import { ConfigError, ContentDisallowedError, DecodeError, EncodeError } from '.
 import { loadPickle, loadStoredPickle } from '../pickle/read.ts';
 import { dumpPickle } from '../pickle/write.ts';
 import { decodeUtf8, toBuffer } from '../values/bytes.ts';
+import { DecodeMemory } from '../values/decode-memory.ts';
 import { describe } from '../values/encodable.ts';
 import { dumps, loads, type LoadJson } from './json.ts';
+import { parsableJson } from './json-limits.ts';
 import { unpackMsgpack } from './msgpack-reader.ts';
 import { packMsgpack } from './msgpack.ts';
 import { findCustomSerializer, customSerializerNames } from './own-serializers.ts';
@@ -149,7 +151,7 @@ export function decodePayload(
   if (custom !== undefined) return custom.decode(data);
   switch (type) {
     case JSON_TYPE:
-      return loadJson(typeof data === 'string' ? data : decodeUtf8(data));
+      return loadJson(parsableJson(data));
     case MSGPACK_TYPE:
       if (typeof data === 'string') throw new DecodeError('msgpack is bytes, but the envelope carries text');
       return unpackMsgpack(data);
@@ -157,7 +159,7 @@ export function decodePayload(
       if (typeof data === 'string') throw new DecodeError('a pickle is bytes, but the envelope carries text');
       return loadPickle(data);
     case YAML_TYPE:
-      return loadYaml(typeof data === 'string' ? data : decodeUtf8(data));
+      return loadYaml(typeof data === 'string' ? data : (decodeText(data, 'utf-8') as string));
     default:
       return typeof data === 'string' ? data : decodeText(data, contentEncoding ?? '');
   }
@@ -183,10 +185,9 @@ export function decodeStored(
 
 function decodeText(data: Buffer, contentEncoding: string): string | Buffer {
   const encoding = contentEncoding === '' ? 'utf-8' : contentEncoding.toLowerCase();
+  if (encoding === 'binary' || encoding === 'ascii-8bit') return data;
+  new DecodeMemory().reserve(data.length);
   switch (encoding) {
-    case 'binary':
-    case 'ascii-8bit':
-      return data;
     case 'utf-8':
     case 'utf8':
       return decodeUtf8(data);

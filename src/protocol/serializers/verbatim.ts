@@ -12,7 +12,7 @@
  */
 import { types } from 'node:util';
 import { isPlainObject } from '../../util/values/objects.ts';
-import { MAX_DEPTH } from '../values/encodable.ts';
+import { MAX_READ_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
 import { WholeFloat } from '../values/python-number.ts';
 import { PYTHON_VIEW } from '../values/python-repr.ts';
@@ -75,7 +75,7 @@ function toPlain(value: unknown, ancestors: unknown[]): unknown {
   if (value instanceof WholeFloat) return value.value;
   if (value instanceof EncodedJson) return decoded(value);
   const parts = partsOf(value);
-  if (parts === null || ancestors.length >= MAX_DEPTH || ancestors.includes(value)) return value;
+  if (parts === null || ancestors.length >= MAX_READ_DEPTH || ancestors.includes(value)) return value;
   ancestors.push(value);
   const before: unknown[] = Array.isArray(parts) ? parts : Object.values(parts);
   const after = before.map((item) => toPlain(item, ancestors));

@@ -9,7 +9,8 @@
 import type { CST, Node, YAMLMap } from 'yaml';
 import { DecodeError } from '../../errors.ts';
 import { yaml } from '../../util/packages.cjs';
-import { MAX_DEPTH } from '../values/encodable.ts';
+import { DecodeMemory } from '../values/decode-memory.ts';
+import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
 import { formatNumber } from '../values/python-number.ts';
 import { DateTime, PlainDate } from '../values/typed-values.ts';
@@ -20,6 +21,11 @@ import { constructScalar, resolvePlain, type ScalarTag } from './yaml-scalar.ts'
  * value expands them.
  */
 const MAX_EXPANDED_NODES = 1_000_000;
+
+/** The memory that the `yaml` package takes for each piece of text, as tokens and nodes. A list's item has three or more. */
+const BYTES_PER_LEXEME = { blank: 50, other: 350 };
+/** A shorter text is harmless, and is not read twice. */
+const MIN_CHECKED_LENGTH = 16_384;
 
 const TAG_PREFIX = 'tag:yaml.org,2002:';
 const SCALAR_TAGS = new Set<string>(['bool', 'float', 'int', 'null', 'timestamp', 'str', 'binary']);
@@ -38,8 +44,14 @@ const UNPRINTABLE = /[^\t\n\r -~\u0085\u00a0-\ud7ff\ue000-\ufffd\u{10000}-\u{10f
 export function loadYaml(text: string, onDuplicate?: (key: string, line: number) => void): unknown {
   const unprintable = UNPRINTABLE.exec(text);
   if (unprintable !== null) throw errorAt(text, unprintable.index, 'invalid YAML: unprintable character');
-  const tokens = [...new (yaml().Parser)().parse(text)];
-  for (const token of tokens) checkDepth(token, 1);
+  if (text.length >= MIN_CHECKED_LENGTH) checkSize(text);
+  const tokens = [];
+  for (const token of new (yaml().Parser)().parse(text)) {
+    checkDepth(token, 1);
+    tokens.push(token);
+    // Each further one would become an error with its own stack.
+    if (token.type === 'error') break;
+  }
   const composer = new (yaml().Composer)({
     version: '1.1',
     schema: 'failsafe',
@@ -69,6 +81,19 @@ function errorAt(text: string, offset: number, message: string): DecodeError {
   return new DecodeError(`${message} at line ${before.length}, column ${column}${advice}`);
 }
 
+/** Counts with the lexer, which keeps nothing. The parser needs about a kilobyte for each node. */
+function checkSize(text: string): void {
+  const { Lexer, CST } = yaml();
+  const memory = new DecodeMemory();
+  let nodes = 0;
+  memory.reserve(text.length);
+  for (const lexeme of new Lexer().lex(text)) {
+    memory.reserve(BYTES_PER_LEXEME[lexeme.trim() === '' ? 'blank' : 'other']);
+    if (lexeme === CST.SCALAR || /^["'[{]/u.test(lexeme)) nodes += 1;
+    if (nodes > MAX_EXPANDED_NODES) throw new DecodeError(`YAML has more than ${MAX_EXPANDED_NODES} nodes`);
+  }
+}
+
 /**
  * Checks the nesting depth on the parser's tokens, which are produced without recursion. The `yaml` package then
  * composes nodes recursively, and a stack overflow there can crash the process uncatchably, if it happens while a
@@ -76,7 +101,7 @@ function errorAt(text: string, offset: number, message: string): DecodeError {
  */
 function checkDepth(token: CST.Token | null | undefined, depth: number): void {
   if (token === null || token === undefined) return;
-  if (depth > MAX_DEPTH) throw new DecodeError(`YAML is nested more than ${MAX_DEPTH} levels deep`);
+  if (depth > MAX_READ_DEPTH) throw new DecodeError(`YAML is nested more than ${MAX_DEPTH} levels deep`);
   if (token.type === 'document') {
     checkDepth(token.value, depth);
   } else if ('items' in token) {

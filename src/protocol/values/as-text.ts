@@ -4,7 +4,7 @@
  */
 import { types } from 'node:util';
 import { isPlainObject } from '../../util/values/objects.ts';
-import { MAX_DEPTH } from './encodable.ts';
+import { MAX_READ_DEPTH } from './encodable.ts';
 import { hasMetTextTypes, isTextType } from './typed-values.ts';
 
 /** Containers of which the decoder knows that they have nothing to convert. */
@@ -47,7 +47,7 @@ function mapLeaves(root: unknown, convert: (leaf: unknown) => unknown): unknown 
   const visit = (value: unknown, depth: number): unknown => {
     if (typeof value !== 'object' || value === null) return convert(value);
     if (seen.has(value)) return seen.get(value);
-    const before = depth < MAX_DEPTH ? membersOf(value) : null;
+    const before = depth < MAX_READ_DEPTH ? membersOf(value) : null;
     if (before === null) return convert(value);
     seen.set(value, value);
     const after = before.map((member) => visit(member, depth + 1));

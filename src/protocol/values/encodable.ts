@@ -8,11 +8,11 @@ import { errorMessage } from '../../util/values/error-message.ts';
 import { hidesData, noteIfEmptied } from './emptied.ts';
 import { isTooLongInt, formatNumber } from './python-number.ts';
 
-/**
- * Maximum nesting depth of arrays and objects, for both encoding and decoding. Python's recursion limit is not much
- * higher.
- */
+/** Maximum nesting depth of arrays and objects in a value. Python's recursion limit is not much higher. */
 export const MAX_DEPTH = 512;
+
+/** Decoders allow more, because an encoded value is put into a result, a chord's part, a step or the next task's body. */
+export const MAX_READ_DEPTH = MAX_DEPTH + 8;
 
 /**
  * Internal error that an encoder throws for an unsupported value. `toEncodeError` computes the property path

@@ -13,13 +13,19 @@ import { endLeases } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'small-heap.mjs');
-/**
- * 4 MB of JSON, which need far more than the heap once they are decoded. A longer text would leave too little room for
- * the copies that make a dead letter, and could cause a further death.
- */
-const ROWS = Array.from({ length: 1_000_000 }, () => ({}));
 /** Makes a message large enough to be suspected of a crash. */
 const PADDING = 'x'.repeat(100_000);
+
+/** The app decodes this type to that many objects, which no check of the message can foresee. */
+class Rows {
+  readonly count = 2_000_000;
+}
+registerType(
+  Rows,
+  'rows',
+  ({ count }) => count,
+  () => new Rows(),
+);
 
 /** The app dies when it decodes this type, or any message of the serializer. */
 class Fatal {
@@ -77,7 +83,7 @@ const LOST = expect.stringContaining("2 processes died while they decoded this t
 
 test('its chord fails, its errback runs, the tasks around it succeed, and a larger worker can run the dead letter', async () => {
   const before = await client.sendTask('late', { args: [[1]] });
-  const large = client.signature('early', { args: [ROWS], taskId: 'large' });
+  const large = client.signature('early', { args: [[new Rows(), PADDING]], taskId: 'large' });
   large.linkError(client.signature('early', { args: [[1, 2, 3]], taskId: 'errback', immutable: true }));
   const body = await chord([large, client.signature('early', { args: [[]] })], client.signature('early')).applyAsync();
   const after = await client.sendTask('late', { args: [[1, 2]] });

@@ -60,8 +60,8 @@ describe('JSON is accepted, refused and understood as kombu does', () => {
     ['objects', '{"a":'.repeat(200_000)],
     ['closed arrays', '['.repeat(100_000) + ']'.repeat(100_000)],
     ['closed arrays with NaN', `${'['.repeat(100_000)}NaN${']'.repeat(100_000)}`],
-    ['513 levels', '['.repeat(513) + ']'.repeat(513)],
-    ['513 levels with NaN', `${'['.repeat(513)}NaN${']'.repeat(513)}`],
+    ['521 levels', '['.repeat(521) + ']'.repeat(521)],
+    ['521 levels with NaN', `${'['.repeat(521)}NaN${']'.repeat(521)}`],
   ])('excessive nesting is rejected: %s', (_label, json) => {
     expect(() => loads(json)).toThrow(CeleriacError);
   });

@@ -1,0 +1,50 @@
+/** Checks a large JSON text before it is parsed. `JSON.parse` builds the whole value, however deep or large it is. */
+import { DecodeError } from '../../errors.ts';
+import { decodeUtf8 } from '../values/bytes.ts';
+import { DecodeMemory, Size } from '../values/decode-memory.ts';
+import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
+
+/** The value of a shorter text takes at most 8 MiB, and its depth is checked after parsing. */
+const MIN_CHECKED_LENGTH = 256 * 1024;
+
+const QUOTE = 0x22;
+const COMMA = 0x2c;
+const COLON = 0x3a;
+const OPEN_ARRAY = 0x5b;
+const BACKSLASH = 0x5c;
+const CLOSE_ARRAY = 0x5d;
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
+
+/** Returns the text of JSON that is safe to parse. Its syntax is left to the parser. @throws DecodeError */
+export function parsableJson(data: Uint8Array | string): string {
+  if (data.length < MIN_CHECKED_LENGTH) return typeof data === 'string' ? data : decodeUtf8(data);
+  const memory = new DecodeMemory();
+  if (typeof data !== 'string') memory.reserve(data.length);
+  const text = typeof data === 'string' ? data : decodeUtf8(data);
+  for (let at = 0, depth = 0; at < text.length; at += 1) {
+    const code = text.charCodeAt(at);
+    if (code === QUOTE) {
+      const start = at;
+      at = closingQuote(text, start);
+      // Objects of one shape share their keys.
+      if (text.charCodeAt(at + 1) !== COLON) memory.reserve(Size.text - Size.scalar + at - start);
+    } else if (code === COMMA) memory.reserve(Size.scalar);
+    else if (code === CLOSE_ARRAY || code === CLOSE_OBJECT) depth -= 1;
+    else if (code === OPEN_ARRAY || code === OPEN_OBJECT) {
+      depth += 1;
+      if (depth > MAX_READ_DEPTH) throw new DecodeError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
+      memory.reserve(Size.list);
+    }
+  }
+  return text;
+}
+
+function closingQuote(text: string, start: number): number {
+  for (let at = text.indexOf('"', start + 1); at !== -1; at = text.indexOf('"', at + 1)) {
+    let backslashes = 0;
+    while (text.charCodeAt(at - backslashes - 1) === BACKSLASH) backslashes += 1;
+    if (backslashes % 2 === 0) return at;
+  }
+  return text.length;
+}

@@ -1,0 +1,79 @@
+/** A worker refuses content that would exhaust its heap before it decodes it, and reads whatever a sender accepts. */
+import { join } from 'node:path';
+import { deflateSync } from 'node:zlib';
+import { beforeAll, expect, test } from '@jest/globals';
+import { Celeriac, JobManager } from '../../../src/index.ts';
+import { encodeEnvelope } from '../../../src/protocol/envelope.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
+import { until } from '../../support/until.ts';
+
+const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'small-heap.mjs');
+const WAIT = { timeout: 60 };
+const TOO_LARGE = 'Send less data, or give the process a larger heap';
+
+const server = useRedis();
+let client: Celeriac;
+
+beforeAll(async () => {
+  const url = server.freshDb();
+  client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
+  const settings = { accept_content: ['json', 'yaml', 'msgpack', 'pickle'] };
+  const env = { NODE_OPTIONS: '--max-old-space-size=256' };
+  await startWorker({ broker: url }, { app: APP, args: ['--without-mingle', '-c', '4'], settings, env });
+});
+
+const nest = (levels: number): unknown => Array.from({ length: levels }).reduce((inner) => [inner], 1);
+
+/** A count of nine million, in the four bytes of msgpack's array. */
+const NINE_MILLION = '\x00\x89\x54\x40';
+
+test.each([
+  ['deep JSON', 'json', () => '['.repeat(1e7) + ']'.repeat(1e7), 'JSON is nested more than 512 levels deep'],
+  ['wide JSON', 'json', () => `[[[${'{},'.repeat(9e6)}1]], {}, {}]`, TOO_LARGE],
+  ['YAML', 'x-yaml', () => '- 1\n'.repeat(1.1e6), TOO_LARGE],
+  ['YAML of errors', 'x-yaml', () => `a: 1\n${']'.repeat(3e5)}`, 'invalid YAML'],
+  ['msgpack', 'x-msgpack', () => `\xdd${NINE_MILLION}${'\x80'.repeat(9e6)}`, TOO_LARGE],
+  ['a pickle', 'x-python-serialize', () => `\x80\x04](${'}'.repeat(9e6)}e.`, TOO_LARGE],
+])('%s becomes a dead letter, and the task beside it goes on', async (id, type, content, reason) => {
+  const neighbor = await client.sendTask('waits');
+  const message = encodeEnvelope({
+    body: deflateSync(Buffer.from(content(), 'latin1')).toString('base64'),
+    contentType: `application/${type}`,
+    contentEncoding: 'binary',
+    headers: { lang: 'py', task: 'early', id, compression: 'application/x-gzip' },
+    properties: { delivery_info: { exchange: '', routing_key: 'celery' }, body_encoding: 'base64', delivery_tag: id },
+  });
+  await client.broker.command('LPUSH', 'celery', message);
+  await until('a dead letter', async () => (await client.deadLetters.list()).length > 0);
+  expect(await client.deadLetters.list()).toMatchObject([{ taskId: id, reason: expect.stringContaining(reason) }]);
+  await client.deadLetters.discard('all');
+  await client.sendTask('rings');
+  expect(await neighbor.get(WAIT)).toBe('woken');
+});
+
+test('a large message that fits is run, whatever brackets and quotes its strings have', async () => {
+  const rows = Array.from({ length: 100_000 }, (_, id) => ({ id, text: '\\"[{\\' }));
+  expect(await (await client.sendTask('early', { args: [rows] })).get(WAIT)).toBe(rows.length);
+});
+
+test.each(['json', 'yaml', 'msgpack', 'pickle'])('the deepest call that %s accepts is run', async (serializer) => {
+  // The body and its list of arguments are two levels.
+  await expect(client.sendTask('early', { args: [nest(511)], serializer })).rejects.toThrow('more than 512 levels');
+  expect(await (await client.sendTask('early', { args: [nest(510)], serializer })).get(WAIT)).toBe(1);
+});
+
+test('a result of 512 levels can be read, and a deeper one fails its task', async () => {
+  expect(await (await client.sendTask('nests', { args: [512] })).get(WAIT)).toEqual(nest(512));
+  await expect((await client.sendTask('nests', { args: [513] })).get(WAIT)).rejects.toThrow('more than 512 levels');
+});
+
+test('the deepest header that a sender accepts is read, and a job with deeper metadata is not created', async () => {
+  const send = (levels: number) => client.sendTask('early', { args: [[]], headers: { deep: nest(levels) } });
+  expect(await (await send(98)).get(WAIT)).toBe(0);
+  await expect(send(99)).rejects.toThrow('nested more than 98 levels');
+  const jobs = new JobManager(client);
+  const creating = jobs.createJob('early', { args: [[]], jobId: 'deep', metadata: { deep: nest(98) } });
+  await expect(creating).rejects.toThrow('nested more than 98 levels');
+  expect(await jobs.findJob('deep')).toBeNull();
+});
