@@ -5,7 +5,7 @@
  */
 
 import { lineStyle, supportsColor, type Templates } from './log/format.ts';
-import { readMessage, readPrintedFields } from './log/normalize-args.ts';
+import { IS_BUILT_IN, readMessage, readFields } from './log/normalize-args.ts';
 import { SEVERITY, severityOf, type LogLevel, type LogMethod } from './log/levels.ts';
 import { BoundedStderr } from './log/bounded-stderr.ts';
 import { WatchedFile } from './log/watched-file.ts';
@@ -161,6 +161,7 @@ class Sink {
 const NONE: LogFields = {};
 
 class CeleriacLogger implements Logger {
+  readonly [IS_BUILT_IN] = true;
   protected readonly sink: Sink;
   readonly #fields: LogFields;
   readonly #hasFields: boolean;
@@ -195,7 +196,7 @@ class CeleriacLogger implements Logger {
   };
 
   child(fields: LogFields): Logger {
-    return new CeleriacLogger(this.sink, { ...this.#fields, ...fields });
+    return new CeleriacLogger(this.sink, { ...this.#fields, ...readFields('', fields) });
   }
 
   isEnabled(level: LogMethod): boolean {
@@ -208,7 +209,7 @@ class CeleriacLogger implements Logger {
 
   /** The arguments are typed `unknown` because JavaScript callers can pass any value. */
   #write(level: LogMethod, message: unknown, rawFields: unknown): void {
-    const fields = readPrintedFields(message, rawFields);
+    const fields = readFields(message, rawFields);
     const all = this.#hasFields ? { ...this.#fields, ...fields } : fields;
     this.sink.write(level, readMessage(message), all, this.#isTask);
   }

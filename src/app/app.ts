@@ -11,6 +11,7 @@ import type { Feature } from '../client/feature.ts';
 import { Task, type ClientTask } from '../client/task.ts';
 import type { Settings } from '../config/config.ts';
 import { admission } from '../features/admission/feature.ts';
+import { failureEraser } from '../features/history/forget-failure.ts';
 import { jobs } from '../features/jobs/feature.ts';
 import { TaskHistory } from '../operations/history/history.ts';
 import type { OperationsPorts } from '../operations/base/ports.ts';
@@ -31,7 +32,12 @@ import { checkFilter } from '../util/values/filter.ts';
  * The features that take part in sending and in the runs of tasks. A worker uses this list and not its app's, because
  * the app may come from another installed copy of the package.
  */
-export const FEATURES: readonly Feature[] = [jobs, admission, batches, { runtime: () => ({ Context: TaskContext }) }];
+export const FEATURES: readonly Feature[] = [
+  jobs(failureEraser),
+  admission,
+  batches,
+  { runtime: () => ({ Context: TaskContext }) },
+];
 
 /** The task options of the core and of all features, for code that has no app. */
 export const TASK_OPTIONS = optionTable(FEATURES);

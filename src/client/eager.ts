@@ -213,6 +213,8 @@ function eagerRequest(definition: TaskDefinition, options: EagerOptions, config:
     stampedHeaders: options.stampedHeaders ?? null,
     stamps: options.stamps ?? {},
     shadow: options.shadow ?? null,
+    argsrepr: options.argsrepr ?? null,
+    kwargsrepr: options.kwargsrepr ?? null,
     ignoreResult: options.ignoreResult ?? null,
     headers: withPassedHeaders(config, options.headers ?? {}),
     deliveryInfo: {

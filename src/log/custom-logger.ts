@@ -1,5 +1,7 @@
 /** A logger that an application can supply: a winston logger, a pino logger, or any object that implements `Logger`. */
 import type { Logger } from '../log.ts';
+import { createLogMethods } from './adapter.ts';
+import { IS_BUILT_IN, readFields } from './normalize-args.ts';
 import { fromPino, isPino, type PinoLogger } from './pino.ts';
 import { fromWinston, isWinston, type WinstonLogger } from './winston.ts';
 
@@ -8,7 +10,19 @@ export type CustomLogger = Logger | WinstonLogger | PinoLogger;
 
 export function adaptLogger(logger: CustomLogger): Logger {
   if (isWinston(logger)) return fromWinston(logger);
-  return isPino(logger) ? fromPino(logger) : logger;
+  return isPino(logger) ? fromPino(logger) : masking(logger);
+}
+
+/** The loggers of `createLogger` mask their lines themselves. */
+function masking(logger: Logger): Logger {
+  if (IS_BUILT_IN in logger) return logger;
+  return {
+    ...createLogMethods((method, message, fields, error) =>
+      logger[method](message, error === undefined ? fields : { ...fields, error }),
+    ),
+    child: (fields) => masking(logger.child(readFields('', fields))),
+    isEnabled: (method) => logger.isEnabled(method),
+  };
 }
 
 export function isCustomLogger(value: unknown): value is CustomLogger {

@@ -1,7 +1,7 @@
 /** Adapts a pino logger to celeriac's Logger interface. winston.ts does the same for winston. */
 import type { Logger } from '../log.ts';
 import { createLogMethods } from './adapter.ts';
-import { DESCRIBED_ERROR, withoutClashes } from './normalize-args.ts';
+import { DESCRIBED_ERROR, readFields, withoutClashes } from './normalize-args.ts';
 import type { LogMethod } from './levels.ts';
 
 type PinoMethod = (fields: object, message: string) => void;
@@ -48,7 +48,7 @@ export function fromPino(pino: PinoLogger): Logger {
       const err = error ?? described;
       pino[levelOf(method)](err === undefined ? others : { ...others, err }, message);
     }),
-    child: (fields) => fromPino(pino.child(withoutClashes(fields, OWN_NAMES))),
+    child: (fields) => fromPino(pino.child(withoutClashes(readFields('', fields), OWN_NAMES))),
     isEnabled: (method) => pino.isLevelEnabled(levelOf(method)),
   };
 }

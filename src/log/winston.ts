@@ -6,7 +6,7 @@ import type { Logger } from '../log.ts';
 import { innerErrors } from '../util/values/inner-errors.ts';
 import { createLogMethods } from './adapter.ts';
 import type { LogMethod } from './levels.ts';
-import { withoutClashes } from './normalize-args.ts';
+import { readFields, withoutClashes } from './normalize-args.ts';
 
 /** The members of a winston logger that celeriac uses. Any winston logger has them. */
 export interface WinstonLogger {
@@ -55,7 +55,7 @@ export function fromWinston(winston: WinstonLogger): Logger {
             : { error };
       winston.log({ ...withoutClashes(fields, OWN_NAMES), ...thrown, level: levelOf(method), message });
     }),
-    child: (fields) => fromWinston(winston.child(withoutClashes(fields, OWN_NAMES))),
+    child: (fields) => fromWinston(winston.child(withoutClashes(readFields('', fields), OWN_NAMES))),
     isEnabled: (method) => winston.isLevelEnabled(levelOf(method)),
   };
 }

@@ -19,6 +19,7 @@ import { readCheckpoint, savedAtOf } from '../features/jobs/store/format/checkpo
 import { lastSuccessor } from '../features/jobs/store/resumes/current-job.ts';
 import { CANCELLED, closeJob } from '../features/jobs/store/lifecycle/ending.ts';
 import { jobsRedis } from '../features/jobs/store/access/jobs-redis.ts';
+import { failureEraser } from '../features/history/forget-failure.ts';
 import { forgetJob } from '../features/jobs/store/lifecycle/forget.ts';
 import { FINAL_STATUSES, PAUSED, readStatus } from '../features/jobs/store/format/status.ts';
 import { canvasWarnings } from '../features/jobs/store/resumes/succession.ts';
@@ -354,6 +355,8 @@ export class JobManager {
       await sleep(POLL_INTERVAL_MS);
       stored = await store.readOne(id);
     }
+    // This comes first, so that a call that has failed in between can be repeated.
+    await failureEraser(this.app)(id);
     await forgetJob(store, backend, stored);
   }
 

@@ -3,6 +3,10 @@
  * Python's SDK, so that tasks in both languages look the same. Counterpart: sentry_sdk/integrations/celery, 3.1.0.
  */
 import type { Config } from '../config/config.ts';
+import { forwarded } from '../protocol/forwarding.ts';
+import { Tuple } from '../protocol/values/python-repr.ts';
+import { isCustomRepr } from '../protocol/values/saferepr.ts';
+import { withoutCredentials } from '../util/values/credentials.ts';
 import { describeError } from '../tasks/outcome/failure.ts';
 import type { TaskContext } from '../tasks/context/context.ts';
 import type { DueEntry, Headers, Instrument, RunEnd, Settled } from '../tasks/tracing/instrument.ts';
@@ -127,19 +131,24 @@ export class SentryInstrument implements Instrument {
   /** Calls `work` in a new Sentry isolation scope that is tagged with the task's name and id. */
   #inScopeOf<Result>(task: TaskContext, work: () => Result): Result {
     return this.#sdk.withIsolationScope((scope) => {
-      const { id, args, kwargs, isEager } = task.request;
+      const { id, isEager } = task.request;
       if (!isEager) scope.clearBreadcrumbs();
       markAsDistinct(scope);
       scope.setTransactionName(task.name);
       scope.setTag('celery_task_id', id);
-      scope.setExtra('celery-job', { task_name: task.name, ...(this.#showsArguments(task) ? { args, kwargs } : {}) });
+      scope.setExtra('celery-job', { task_name: task.name, ...this.#shownArguments(task) });
       return work();
     });
   }
 
-  #showsArguments(task: TaskContext): boolean {
-    if ((task.app as { readonly config: Config }).config.celeriacHideArguments) return false;
-    return this.#sdk.getClient()?.getOptions().dataCollection?.queues !== false;
+  /** A sender's own `argsrepr` or `kwargsrepr` stands in for the arguments that it hides. */
+  #shownArguments({ app, request: { args, kwargs, argsrepr, kwargsrepr } }: TaskContext): object {
+    const { celeriacHideArguments: isHidden, taskReprMaxlevels: levels } = (app as { readonly config: Config }).config;
+    if (isHidden || this.#sdk.getClient()?.getOptions().dataCollection?.queues === false) return {};
+    return {
+      args: withoutCredentials(isCustomRepr(argsrepr, new Tuple(forwarded(args)), levels) ? argsrepr : args),
+      kwargs: withoutCredentials(isCustomRepr(kwargsrepr, forwarded(kwargs), levels) ? kwargsrepr : kwargs),
+    };
   }
 
   #continueTrace<Result>(headers: Readonly<Headers>, work: () => Result): Result {
@@ -157,7 +166,7 @@ export class SentryInstrument implements Instrument {
     // Sentry ignores an error object that it has already captured, so `unreported` returns a copy if several runs throw
     // the same object. For an eager task, capture the original: that error also propagates to the caller, and Sentry
     // should ignore it if the caller reports it again.
-    this.#sdk.captureException(task.request.isEager ? error : unreported(error), {
+    this.#sdk.captureException(withoutCredentials(task.request.isEager ? error : unreported(error)), {
       mechanism: { type: 'celery', handled: false },
       captureContext: GROUPED_BY_TASK.has(excType) ? { fingerprint: ['celery', excType, task.name] } : {},
     });

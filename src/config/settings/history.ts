@@ -31,6 +31,6 @@ export const HISTORY = {
   celeriac_secret_names: row(
     strings,
     [],
-    'More names of arguments, fields and headers whose values the history, the console, `report` and `inspect conf` mask. A name matches as whole words in any spelling: iban also masks customer_iban and customerIBAN.',
+    'More names of arguments, fields and headers whose values logs, errors, the history, the console, `report` and `inspect conf` mask. A name matches as whole words in any spelling: iban also masks customer_iban and customerIBAN.',
   ),
 } as const;

@@ -57,6 +57,12 @@ export const KEEP_FAILURE = defineScript({
   reply: reply.ignored,
 });
 
+export const FORGET_FAILURE = defineScript({
+  file: 'features/history/lua/forget-failure.lua',
+  call: (keys: HistoryKeys, id: string) => ({ keys: [keys.failed, keys.failedIndex, keys.rerunLock(id)], args: [id] }),
+  reply: reply.flag,
+});
+
 /** The source of a rerun's message. The kept failure of `failedAtMs` is deleted along with any source. */
 export type RerunSource =
   | { readonly kind: 'failure'; readonly failedAtMs: number }

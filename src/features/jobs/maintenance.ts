@@ -3,7 +3,7 @@
  * `celery.health_check`. The names match those used by Python job managers. No counterpart in Celery.
  */
 import type { FeatureApp } from '../../client/feature.ts';
-import { forgetOldJobs } from './store/lifecycle/forget.ts';
+import { forgetOldJobs, type OldJobs } from './store/lifecycle/forget.ts';
 import { requireJobStore } from './store/access/open-store.ts';
 import { pruneIndex } from './store/lifecycle/pruning.ts';
 import { FINAL_STATUSES, readStatus, type JobStatus } from './store/format/status.ts';
@@ -16,6 +16,7 @@ const PRUNING_PAGE = 100;
 /** Deletes the jobs with these statuses that finished more than `days` days ago, and returns their number. */
 export async function cleanupCompletedJobs(
   app: FeatureApp,
+  eraseFailure: OldJobs['eraseFailure'],
   days: unknown = 7,
   statuses: unknown = ['completed'],
 ): Promise<{ readonly cleaned: number }> {
@@ -29,7 +30,11 @@ export async function cleanupCompletedJobs(
   }
   const backend = await app.backend();
   const store = await requireJobStore(app);
-  const cleaned = await forgetOldJobs(store, backend, { statuses: wanted, endedBeforeMs: Date.now() - days * DAY_MS });
+  const cleaned = await forgetOldJobs(store, backend, {
+    statuses: wanted,
+    endedBeforeMs: Date.now() - days * DAY_MS,
+    eraseFailure,
+  });
   await pruneIndex(store, backend, undefined, PRUNING_PAGE);
   return { cleaned };
 }

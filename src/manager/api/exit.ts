@@ -40,8 +40,28 @@ export function describeAudience(request: Request, known: Partial<Audience>): vo
 /** Returns the text to send in answer to the request: JSON, or plain text if `body` is a string. */
 export function outgoingText(request: Request, body: unknown, schema: Schema): string {
   const audience = audiences.get(request) ?? ANONYMOUS;
-  const shown = seesSecretsOf(audience.principal, audience.owner) ? body : masked(body, schema, audience, false, 0);
+  const shown = seesSecretsOf(audience.principal, audience.owner)
+    ? forOwner(body, schema, audience)
+    : masked(body, schema, audience, false, 0);
   return typeof shown === 'string' ? shown : JSON.stringify(shown, jsonReplacer);
+}
+
+/** Masks only the errors of a job. Its data is its owner's, but an error can quote the app's own keys. Admins see both. */
+function forOwner(value: unknown, declared: Schema, audience: Audience): unknown {
+  const schema = unwrapped(declared);
+  if (audience.principal?.role === 'admin' || typeof value !== 'object' || value === null) return value;
+  if (schema instanceof z.ZodArray && Array.isArray(value))
+    return value.map((item) => forOwner(item, schema.element, audience));
+  if (!(schema instanceof z.ZodObject)) return value;
+  const fields = value as Record<string, unknown>;
+  // A line of the log may have an error in its message.
+  const isError = (name: string): boolean => name === 'error' || (name === 'message' && 'level' in schema.shape);
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, item]) => {
+      const field = fieldOf(schema, name);
+      return [name, isError(name) ? masked(item, field, audience, false, 0) : forOwner(item, field, audience)];
+    }),
+  );
 }
 
 function masked(value: unknown, declared: Schema, audience: Audience, isIdentifier: boolean, depth: number): unknown {
@@ -63,7 +83,8 @@ function masked(value: unknown, declared: Schema, audience: Audience, isIdentifi
   }
   const fields = value as Record<string, unknown>;
   if (typeof fields['toJSON'] === 'function') return inner((value as { toJSON(): unknown }).toJSON());
-  if (schema === JobDocument && seesSecretsOf(principal, fields['user_id'] as string | null)) return value;
+  if (schema === JobDocument && seesSecretsOf(principal, fields['user_id'] as string | null))
+    return forOwner(value, schema, audience);
   return Object.fromEntries(
     Object.entries(fields).map(([name, item]) => {
       const field = fieldOf(schema, name);

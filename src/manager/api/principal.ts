@@ -20,7 +20,7 @@ export function seesAll({ role }: Principal): boolean {
   return role !== 'user';
 }
 
-/** True for admins, and for the owner of the job in question. Everything else is masked (exit.ts). */
+/** True for admins, and for the owner of the job in question. Everything else is masked, and an owner's errors too (exit.ts). */
 export function seesSecretsOf(principal: Principal | null, owner: string | null): boolean {
   return principal !== null && (principal.role === 'admin' || principal.user === owner);
 }

@@ -13,6 +13,7 @@ import { Tuple } from '../values/python-repr.ts';
 import { dateIsoformat, Decimal, PlainDate, PlainTime, Uuid } from '../values/typed-values.ts';
 import { Op } from './opcodes.ts';
 import { encodeLong, encodeText } from './scalars.ts';
+import { jsonOf, ownData } from '../../util/values/http-request.ts';
 
 /** The pickle protocol version that kombu uses by default. */
 const PROTOCOL = 4;
@@ -154,7 +155,7 @@ class Writer {
       if (!isKey) this.#byte(Op.EMPTY_SET);
       this.#sequence(value, isKey ? Op.FROZENSET : Op.ADDITEMS, true);
     } else if ('toJSON' in value && typeof value.toJSON === 'function') {
-      this.#value((value as { toJSON(): unknown }).toJSON(), isKey);
+      this.#value(jsonOf(value), isKey);
     } else if (types.isBoxedPrimitive(value)) {
       this.#value(value.valueOf(), isKey);
     } else if (isKey) {
@@ -168,7 +169,7 @@ class Writer {
     if (!types.isMap(value)) assertEncodable(value);
     this.#byte(Op.EMPTY_DICT);
     this.#byte(Op.MARK);
-    for (const [key, item] of types.isMap(value) ? value : Object.entries(value)) {
+    for (const [key, item] of types.isMap(value) ? value : Object.entries(ownData(value))) {
       if (item === undefined) continue;
       this.#value(key, true);
       this.#value(item, false);

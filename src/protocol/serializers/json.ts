@@ -23,6 +23,7 @@ import { encodeTyped } from './json-types.ts';
 import { floatRepr, isTooLongInt, formatNumber, MAX_INT_DIGITS, WholeFloat } from '../values/python-number.ts';
 import { shareType } from '../../util/values/share-type.ts';
 import { asText } from '../values/as-text.ts';
+import { jsonOf, ownData } from '../../util/values/http-request.ts';
 
 /** A function that parses JSON: `loads`, or one that returns another form of the values. */
 export type LoadJson = (text: string) => unknown;
@@ -134,13 +135,12 @@ function encodeObject(value: object, ancestors: object[]): void {
   if (isEncoded) output.raw(value.text);
   else if (!isPlain && value instanceof WholeFloat) output.raw(floatRepr(value.value));
   else if (typed !== null) encodeRecord({ __type__: typed.type, __value__: typed.value ?? null }, ancestors);
-  else if ('toJSON' in value && typeof value.toJSON === 'function')
-    encode((value as { toJSON(): unknown }).toJSON(), ancestors);
+  else if ('toJSON' in value && typeof value.toJSON === 'function') encode(jsonOf(value), ancestors);
   else if (!isPlain && types.isMap(value)) encodeMap(value, ancestors);
   else if (!isPlain && types.isBoxedPrimitive(value)) encode(value.valueOf(), ancestors);
   else {
     assertEncodable(value);
-    encodeRecord(value as Record<string, unknown>, ancestors);
+    encodeRecord(ownData(value) as Record<string, unknown>, ancestors);
   }
 }
 

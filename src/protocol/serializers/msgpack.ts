@@ -11,6 +11,7 @@ import { msgpackr } from '../../util/packages.cjs';
 import { describe, enterObject, Refusal, assertEncodable, toEncodeError } from '../values/encodable.ts';
 import { encodeTyped } from './json-types.ts';
 import { setOwn } from '../values/own-property.ts';
+import { jsonOf, ownData } from '../../util/values/http-request.ts';
 
 let packr: Packr | undefined;
 
@@ -65,13 +66,13 @@ function toPlainObject(value: object, ancestors: object[]): unknown {
 function toPlainNonArray(value: object, ancestors: object[]): unknown {
   if (encodeTyped(value) !== null) throw new Refusal(`msgpack has no type for ${describe(value)}`, value);
   if ('toJSON' in value && typeof value.toJSON === 'function') {
-    return toPlain((value as { toJSON(): unknown }).toJSON(), ancestors);
+    return toPlain(jsonOf(value), ancestors);
   }
   if (types.isBoxedPrimitive(value)) return toPlain(value.valueOf(), ancestors);
   const isMap = types.isMap(value);
   if (!isMap) assertEncodable(value);
   const plain: Record<string, unknown> = {};
-  for (const [key, item] of isMap ? (value as ReadonlyMap<unknown, unknown>) : Object.entries(value)) {
+  for (const [key, item] of isMap ? (value as ReadonlyMap<unknown, unknown>) : Object.entries(ownData(value))) {
     if (item === undefined) continue;
     // Python's `unpackb` rejects non-string keys by default, so the message would be unreadable.
     if (typeof key !== 'string') throw new Refusal('a msgpack key must be a string', key);

@@ -12,6 +12,7 @@ import { encodeTyped } from './json-types.ts';
 import { isTooLongInt, formatNumber } from '../values/python-number.ts';
 import { dateIsoformat, PlainDate } from '../values/typed-values.ts';
 import { resolvePlain } from './yaml-scalar.ts';
+import { jsonOf, ownData } from '../../util/values/http-request.ts';
 
 /**
  * Maximum length of a key that is written as `key: value`. Longer ones use YAML's explicit `? key` form. PyYAML's limit
@@ -84,11 +85,11 @@ function writeObject(value: object, ancestors: object[]): RenderedNode {
   if (types.isMap(value)) return writeMapping([...(value as ReadonlyMap<unknown, unknown>)], ancestors);
   if (encodeTyped(value) !== null) throw new Refusal(`YAML has no type for ${describe(value)}`, value);
   if ('toJSON' in value && typeof value.toJSON === 'function') {
-    return write((value as { toJSON(): unknown }).toJSON(), ancestors);
+    return write(jsonOf(value), ancestors);
   }
   if (types.isBoxedPrimitive(value)) return write(value.valueOf(), ancestors);
   assertEncodable(value);
-  return writeMapping(Object.entries(value), ancestors);
+  return writeMapping(Object.entries(ownData(value)), ancestors);
 }
 
 function writeSequence(items: readonly unknown[], ancestors: object[]): RenderedNode {

@@ -11,6 +11,7 @@ import { identifyError, isErrorLike } from './error-identity.ts';
 import { floatRepr, WholeFloat } from './python-number.ts';
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from './typed-values.ts';
 import { fromInstant, parseIsoDateTime, type IsoTime } from './python-iso.ts';
+import { jsonOf, ownData } from '../../util/values/http-request.ts';
 
 /** Marks a list to be formatted as a Python tuple. In JSON it is serialized as an ordinary array. */
 export class Tuple {
@@ -96,7 +97,7 @@ export function wireView(value: object): unknown {
   }
   if (Array.isArray(value) || types.isDate(value) || value instanceof Tuple || isPythonType(value)) return value;
   try {
-    if ('toJSON' in value && typeof value.toJSON === 'function') return (value as { toJSON(): unknown }).toJSON();
+    if ('toJSON' in value && typeof value.toJSON === 'function') return jsonOf(value);
   } catch {
     // If `toJSON()` throws, format the object itself.
   }
@@ -152,7 +153,7 @@ export function isDict(value: object): boolean {
 
 /** Returns the entries of a Map or plain object in order. Object properties that are undefined are skipped. */
 export function dictEntries(value: object): [unknown, unknown][] {
-  return types.isMap(value) ? [...value] : Object.entries(value).filter(([, item]) => item !== undefined);
+  return types.isMap(value) ? [...value] : Object.entries(ownData(value)).filter(([, item]) => item !== undefined);
 }
 
 function repr(value: unknown, ancestors: object[]): string {

@@ -177,3 +177,13 @@ function firstCharacters(text: string, count: number): string {
 function isPairAt(text: string, i: number): boolean {
   return (text.charCodeAt(i) & 0xfc00) === 0xd800 && (text.charCodeAt(i + 1) & 0xfc00) === 0xdc00;
 }
+
+/**
+ * Returns true if the producer set a custom repr instead of the real arguments. Some producers write `[1, 2]` instead
+ * of `(1, 2)`, which does not count as custom.
+ */
+export function isCustomRepr(repr: string | null, value: unknown, maxLevels: number | null): boolean {
+  if (!repr) return false;
+  const plain = saferepr(value, undefined, maxLevels);
+  return repr !== plain && repr.slice(1, -1) !== plain.slice(1, -1).replace(/,$/, '');
+}

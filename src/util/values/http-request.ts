@@ -1,11 +1,28 @@
 /**
- * Recognizes the requests of HTTP clients, which have credentials and a body, and so belong in no step's result and no log.
+ * Recognizes the requests of HTTP clients, which have credentials and a body, and so belong in no result and no log.
  * A request is recognized by its functions, which plain data never has. The responses of got and needle are circular
  * streams, which cannot be encoded, and those of fetch and ky have no properties.
  */
 import { isObjectNotArray } from './objects.ts';
 
 const REQUEST_KEYS = new Set(['config', 'req', 'request']);
+
+let leftOut = 0;
+
+/** Returns how many requests this process has left out, by which a caller sees whether an encoder has met one. */
+export function requestsLeftOut(): number {
+  return leftOut;
+}
+
+/** Returns the result of an object's `toJSON`, without a request. */
+export function jsonOf(value: object): unknown {
+  return withoutRequest(value, (value as { toJSON(): unknown }).toJSON());
+}
+
+/** Returns an object without `toJSON`, or a copy without its request. */
+export function ownData<Value extends object>(value: Value): Value {
+  return withoutRequest(value, value) as Value;
+}
 
 /**
  * Returns undefined for a request, a copy without the request for a response, and otherwise `json`. It does not search
@@ -18,11 +35,13 @@ export function withoutRequest(value: object, json: unknown): unknown {
     if (!isObjectNotArray(json)) return json;
     // The requests and responses of superagent are streams.
     const isStream = json !== value && typeof Reflect.get(value, 'pipe') === 'function';
-    if (isStream && 'method' in json && 'headers' in json) return undefined;
     if (!isStream && !isAxiosResponse(json)) return json;
+    const isRequest = isStream && 'method' in json && 'headers' in json;
     const entries = Object.entries(json);
     const kept = entries.filter(([key]) => !REQUEST_KEYS.has(key));
-    if (kept.length === entries.length) return json;
+    if (!isRequest && kept.length === entries.length) return json;
+    leftOut += 1;
+    if (isRequest) return undefined;
     // The methods still show whether it is a stream or a query.
     return Object.setPrototypeOf(Object.fromEntries(kept), Object.getPrototypeOf(json) as object | null);
   } catch {

@@ -1,6 +1,6 @@
 /** Masks secrets in strings that are stored or shown: the Python `repr` of arguments and results, and error messages. */
 import { cutText } from './cut-text.ts';
-import { isSecretName, isSecretLabel, type SecretNames } from './secret-names.ts';
+import { isCredentialName, isSecretName, isSecretLabel, mayNameCredential, type SecretNames } from './secret-names.ts';
 import {
   closingQuotes,
   endOfBare,
@@ -20,9 +20,13 @@ interface Notation {
   /** A text without any of these strings cannot match, which is much faster to test than the pattern. */
   readonly signs: readonly string[];
   readonly isSecret: (name: string, secretNames: SecretNames) => boolean;
+  /** Replaces `isCredentialName` in `textWithoutCredentials`. */
+  readonly isCredential?: Notation['isSecret'];
   readonly endOf: (text: string, start: number, value: ValueContext) => number;
   readonly mask: string;
 }
+
+type NameTest = (name: string, notation: Notation) => boolean;
 
 /** What follows the name of a nested form field, as in `user[password]`. The brackets can be percent-encoded. */
 const SUBSCRIPTS = /(?:(?:\[|%(?:25)?5[Bb])[\w.-]{0,100}(?:\]|%(?:25)?5[Dd])){0,5}/u;
@@ -71,6 +75,9 @@ const NOTATIONS: readonly Notation[] = [
     ),
     signs: [':'],
     isSecret: isSecretLabel,
+    // A validation error has lines such as `password: too short`.
+    isCredential: (name, secretNames) =>
+      /-|^(?:authorization|cookie)$/iu.test(name) && isCredentialName(name, secretNames),
     endOf: endOfHeader,
     mask: STARS,
   },
@@ -106,8 +113,10 @@ const NOTATIONS: readonly Notation[] = [
 /** A password can contain an unencoded `/`, unless it then reads as a port and a path: `https://host:8080/@ann`. */
 const URL_PASSWORD =
   /(:\/\/[^\s:/@'"[]*:)(?:[^\s/'"]+|(?!\d{1,5}[/?#,;])[^\s/@'"]{0,256}\/[^\s@'"]{0,256}(?:@[^\s/'"]{0,256})?)@/gu;
-/** Secrets that are recognized without a name: a bearer token, and a JSON Web Token. */
-const TOKEN = /(?<=\bBearer )[\w.~+/=-]{16,}|\beyJ[\w-]{8,}\.eyJ[\w.-]*/gu;
+/** Secrets that are recognized without a name: a bearer token, a JSON Web Token, and the key in a query. */
+const TOKEN = /(?<=\bBearer )[\w.~+/=-]{16,}|\beyJ[\w-]{8,}\.eyJ[\w.-]*|(?<=[?&]key=)[\w-]{16,}/gu;
+/** Matches the start of a text such as `task "get_token": no such user`, in which the quoted name is no key. */
+const QUOTED_SUBJECT = /^(?:task|step) "[^"]*": [^'"\\[{]/u;
 /** How often a text is scanned for nested values. Beyond that, all the rest is masked, which keeps the time linear. */
 const MAX_SCANS = 8;
 
@@ -118,24 +127,31 @@ const MAX_SCANS = 8;
  * @param secretNames - the setting `celeriac_secret_names`
  */
 export function maskedText(input: string, maxLength: number, secretNames: SecretNames): string {
-  if (input.length <= maxLength) return maskedStart(input, maxLength, secretNames);
-  return `${maskedStart(input, Math.max(0, maxLength - 3), secretNames)}...`;
+  const isSecret: NameTest = (name, notation) => notation.isSecret(name, secretNames);
+  if (input.length <= maxLength) return maskedStart(input, maxLength, isSecret);
+  return `${maskedStart(input, Math.max(0, maxLength - 3), isSecret)}...`;
 }
 
-function maskedStart(input: string, maxLength: number, secretNames: SecretNames): string {
+/** Like `maskedText`, but only for the names of credentials. */
+export function textWithoutCredentials(text: string, secretNames: SecretNames): string {
+  if (!mayNameCredential(text, secretNames) && !text.includes('://') && !text.includes('eyJ')) return text;
+  return maskedStart(text, Infinity, (name, { isCredential = isCredentialName }) => isCredential(name, secretNames));
+}
+
+function maskedStart(input: string, maxLength: number, isSecret: NameTest): string {
   const text = cutText(
     input.includes('://') ? input.slice(0, 2 * maxLength).replace(URL_PASSWORD, '$1**@') : input,
     maxLength,
   );
   let masked = '';
   let done = 0;
-  for (const { start, end, mask } of findSecrets(text, secretNames)) {
+  for (const { start, end, mask } of findSecrets(text, isSecret)) {
     if (start > done) masked += text.slice(done, start) + mask;
     // A value can lie inside an earlier one. Moving `done` backward would then reveal the rest of the earlier value.
     done = Math.max(done, end);
   }
   masked += text.slice(done);
-  return masked.includes('Bearer ') || masked.includes('eyJ') ? masked.replace(TOKEN, STARS) : masked;
+  return /Bearer |eyJ|key=/u.test(masked) ? masked.replace(TOKEN, STARS) : masked;
 }
 
 /**
@@ -165,11 +181,12 @@ function readingsOf(name: string): string[] {
 }
 
 /** Returns the positions of the values with secret names, ordered by their start. They can overlap. */
-function findSecrets(text: string, secretNames: SecretNames): { start: number; end: number; mask: string }[] {
+function findSecrets(text: string, isSecret: NameTest): { start: number; end: number; mask: string }[] {
   const found = [];
   let closing: Uint32Array | undefined;
   let budget = MAX_SCANS * text.length;
-  for (const { pattern, signs, isSecret, endOf, mask } of NOTATIONS) {
+  for (const notation of NOTATIONS) {
+    const { pattern, signs, endOf, mask } = notation;
     if (!signs.some((sign) => text.includes(sign))) continue;
     pattern.lastIndex = 0;
     for (let match = pattern.exec(text); match !== null; match = pattern.exec(text)) {
@@ -177,14 +194,16 @@ function findSecrets(text: string, secretNames: SecretNames): { start: number; e
       // In a `repr`, the letter of an escaped line break or tab reads as the start of the name: `\npwd=abc`.
       const isAfterEscape = text.charAt(match.index - 1) === '\\' && /^[nrt]/u.test(name);
       const names = isAfterEscape ? [name, name.slice(1)] : [name];
-      if (!names.flatMap(readingsOf).some((each) => isSecret(each, secretNames))) continue;
+      if (!names.flatMap(readingsOf).some((each) => isSecret(each, notation))) continue;
       const start = pattern.lastIndex;
+      if (QUOTED_SUBJECT.test(text.slice(Math.max(0, match.index - 'task '.length), start + 1))) continue;
       closing ??= closingQuotes(text);
       const limit = closing[start] || text.length;
       const isInString = limit < text.length;
       const end = budget < 0 ? text.length : endOf(text.slice(0, limit), start, { name, isInString });
       budget -= end - start;
-      if (end > start) found.push({ start, end, mask });
+      // JSON that is masked already keeps its quotes.
+      if (end > start && text.slice(start, end) !== `"${STARS}"`) found.push({ start, end, mask });
     }
   }
   return found.sort((a, b) => a.start - b.start);

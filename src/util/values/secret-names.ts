@@ -47,3 +47,22 @@ export function isSecretLabel(name: string, secretNames: SecretNames): boolean {
   const words = wordsOf(name);
   return (ENDS_IN_WORD.test(words) && isSecretName(name, secretNames)) || isListed(words, secretNames);
 }
+
+/** Most keys are those of files, caches or rows, and a bare `signature` is usually a task's. */
+const ORDINARY =
+  /^_(?:pass|signature)_$|(?<!_(?:api|app|access|account|auth|client|encryption|license|master|private|secret|signing|subscription))_key_$/u;
+
+/** Matches each text in which a credential can have a name, and few others. */
+const STEMS = new RegExp(`token|key|secret|pass|signature|credential|pin|${WORDS.replaceAll('_?', '.?')}`, 'iu');
+
+/** A quick test that spares most texts the search for names. */
+export function mayNameCredential(text: string, secretNames: SecretNames): boolean {
+  return secretNames.length > 0 || STEMS.test(text);
+}
+
+/** The strictest test, for what no reader may see. It accepts `apiKey`, but not `cacheKey`. */
+export function isCredentialName(name: string, secretNames: SecretNames): boolean {
+  if (!mayNameCredential(name, secretNames)) return false;
+  const words = wordsOf(name);
+  return ORDINARY.test(words) ? isListed(words, secretNames) : isSecretLabel(name, secretNames);
+}

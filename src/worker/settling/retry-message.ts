@@ -14,7 +14,7 @@ import type { Config } from '../../config/config.ts';
 import { isoformat, parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { anonNodename } from '../../protocol/nodename.ts';
 import { Tuple } from '../../protocol/values/python-repr.ts';
-import { saferepr } from '../../protocol/values/saferepr.ts';
+import { isCustomRepr } from '../../protocol/values/saferepr.ts';
 import { buildTaskMessage } from '../../protocol/task-publish.ts';
 import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
 import { keepUnchanged, nextArguments } from '../../tasks/retry.ts';
@@ -44,8 +44,10 @@ export async function sendRetry(
   const current = keepVerbatim({ args: body.args, kwargs: body.kwargs }, received);
   // In pool async, `current` has the handler's changes in place, which do not make a repr custom.
   const forms = received === null || body.isRewritten ? [current] : [current, received];
-  const hidesArgs = forms.every((form) => isCustomRepr(headers.argsrepr, new Tuple(form.args), config));
-  const hidesKwargs = forms.every((form) => isCustomRepr(headers.kwargsrepr, form.kwargs, config));
+  const hidesArgs = forms.every((form) =>
+    isCustomRepr(headers.argsrepr, new Tuple(form.args), config.taskReprMaxlevels),
+  );
+  const hidesKwargs = forms.every((form) => isCustomRepr(headers.kwargsrepr, form.kwargs, config.taskReprMaxlevels));
   const { custom, ...next } = nextAttempt(plan, headers);
   // These stay even if the retry has headers of its own.
   const call =
@@ -118,14 +120,4 @@ function expiresHeader({ headers: { expires }, expiresAtMs }: Request): string |
   if (expires === null || expiresAtMs === null) return null;
   const isPlain = typeof expires === 'string' && parseIso8601(expires)?.epochMs === expiresAtMs;
   return isPlain ? expires : isoformat(expiresAtMs);
-}
-
-/**
- * Returns true if the producer set a custom repr instead of the real arguments. Some producers write `[1, 2]` instead
- * of `(1, 2)`, which does not count as custom.
- */
-function isCustomRepr(repr: string | null, value: unknown, config: Config): boolean {
-  if (!repr) return false;
-  const plain = saferepr(value, undefined, config.taskReprMaxlevels);
-  return repr !== plain && repr.slice(1, -1) !== plain.slice(1, -1).replace(/,$/, '');
 }

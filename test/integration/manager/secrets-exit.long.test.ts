@@ -13,6 +13,7 @@ import { testWorker } from '../../support/worker.ts';
 
 const SECRET = 'hunter2';
 const URL = `https://ann:${SECRET}@example.com/?token=${SECRET}`;
+const MASKED_URL = 'https://ann:**@example.com/?token=********';
 const DATA = {
   visible: 'harmless',
   password: SECRET,
@@ -62,13 +63,17 @@ test.each(OPERATIONS.filter(({ method }) => method === 'get'))('$path shows no s
   expect(texts.join('\n')).not.toContain(SECRET);
 });
 
-test('the owner and admins see a job unmasked, and a viewer sees the rest of it', async () => {
-  const ofFailed = ['', '/checkpoint', '/logs', '/events'].map((part) => `/jobs/${jobs.failed}${part}`);
+test('the owner and admins see a job unmasked except for its error and log, and a viewer sees the rest of it', async () => {
+  const ofFailed = ['', '/checkpoint', '/events'].map((part) => `/jobs/${jobs.failed}${part}`);
   for (const path of ['/jobs', `/jobs/${jobs.paused}`, ...ofFailed]) {
     for (const caller of [keyOf('alice'), keyOf('root'), await tokenOf('alice', 'viewer')])
-      expect(await get(caller, path)).not.toContain('**');
+      expect((await get(caller, path)).replaceAll(`cannot reach ${MASKED_URL}`, '')).not.toContain('**');
     expect(await get(keyOf('alice'), path)).toContain(URL);
-    expect(await get(keyOf('vera'), path)).toContain('https://ann:**@example.com/?token=********');
+    expect(await get(keyOf('vera'), path)).toContain(MASKED_URL);
+  }
+  for (const user of ['alice', 'root', 'vera'] as const) {
+    expect(await get(keyOf(user), `/jobs/${jobs.failed}`)).toContain(`cannot reach ${MASKED_URL}`);
+    expect(await get(keyOf(user), `/jobs/${jobs.failed}/logs`)).toContain(`calling ${MASKED_URL}`);
   }
   const { body } = await api.ask(keyOf('vera'), 'GET', `/jobs/${jobs.paused}`);
   expect(body['progress']).toMatchObject({ visible: 'harmless', password: '********' });

@@ -137,7 +137,7 @@ describe('log format', () => {
       process: 'MainProcess',
     });
     expect(String(first?.error)).toMatch(/^Error: boom\n/);
-    expect(second).toMatchObject({ level: 'WARNING', message: 'round', loop: '[unprintable]' });
+    expect(second).toMatchObject({ level: 'WARNING', message: 'round', loop: { self: '[circular]' } });
   });
 
   test('an error is logged with its stack and cause, in any argument position', () => {
@@ -185,8 +185,8 @@ describe('log format', () => {
       task.warn('x', { loop, thrower, order: 17 });
       const line = text();
       if (format === 'json') {
-        expect(JSON.parse(line)).toMatchObject({ loop: '[unprintable]', thrower: '[unprintable]', order: 17 });
-      } else expect(line).toBe('x loop="[unprintable]" thrower="[unprintable]" order=17\n');
+        expect(JSON.parse(line)).toMatchObject({ loop: { self: '[circular]' }, thrower: '[unprintable]', order: 17 });
+      } else expect(line).toBe('x loop={"self":"[circular]"} thrower="[unprintable]" order=17\n');
       for (const given of ['text', 5, null, ['a'], Symbol('s'), Object.create(null), loop]) task.info(given, given);
       expect(text().trim().split('\n')).toHaveLength(7);
     }

@@ -1,5 +1,6 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
 import * as Sentry from '@sentry/node';
+import { Celeriac } from '../../../src/index.ts';
 import { celeryIntegration } from '../../../src/sentry/index.ts';
 import { registeredInstruments } from '../../../src/tasks/tracing/instrument.ts';
 import { instrumentSend } from '../../../src/tasks/tracing/instruments.ts';
@@ -51,4 +52,28 @@ test("a suspension does not fail a middleware's span, but an error does", async 
   }
   expect(spans.map((span) => Sentry.spanToJSON(span).status)).toEqual(['ok', 'error']);
   await Sentry.close();
+});
+
+test('an event has neither credentials nor the arguments that their sender has hidden', async () => {
+  const events: Sentry.ErrorEvent[] = [];
+  Sentry.init({
+    dsn: 'http://key@127.0.0.1/1',
+    transport: () => ({ send: async () => ({}), flush: async () => true }),
+    beforeSend: (event) => (events.push(event), null),
+    defaultIntegrations: false,
+    enableRuntimeChannelInjection: false,
+    integrations: [celeryIntegration()],
+  });
+  const pay = new Celeriac('shop').task('pay', (card: string, password: string) =>
+    Promise.reject(new Error(`${card.length} digits with password=${password}`)),
+  );
+  const call = { args: ['4111'] as [string], kwargs: { password: 'abc' } };
+  await pay.apply({ ...call, argsrepr: '(<card>,)' });
+  await pay.apply({ ...call, argsrepr: "('4111',)", kwargsrepr: '...' });
+  await Sentry.close();
+  expect(events.map(({ extra }) => extra?.['celery-job'])).toEqual([
+    { task_name: 'pay', args: '(<card>,)', kwargs: { password: '********' } },
+    { task_name: 'pay', args: ['4111'], kwargs: '...' },
+  ]);
+  expect(events[0]?.exception?.values?.[0]?.value).toBe('4 digits with password=********');
 });

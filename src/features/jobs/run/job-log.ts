@@ -4,12 +4,11 @@
  * logged only once.
  */
 import type { KeyValue } from '../../../backend/key-value.ts';
-import { errorText, readMessage, readPrintedFields, withoutClashes } from '../../../log/normalize-args.ts';
+import { errorText, readMessage, readFields, withoutClashes } from '../../../log/normalize-args.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import { saferepr } from '../../../protocol/values/saferepr.ts';
 import { cutText } from '../../../util/values/cut-text.ts';
 import type { TaskLogger } from '../../../tasks/outcome/task-logger.ts';
-import { withoutRequests } from './lists/without-requests.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -50,7 +49,7 @@ export class JobLog implements TaskLogger {
 
   #add(level: keyof TaskLogger, message: unknown, given: unknown): void {
     const timestamp = new Date().toISOString();
-    const text = line(timestamp, level, readMessage(message), readPrintedFields(message, given));
+    const text = line(timestamp, level, readMessage(message), readFields(message, given));
     const add = (isRepeated: boolean): void => {
       if (isRepeated) return;
       this.#options.logger[level](message, given);
@@ -86,7 +85,7 @@ export class JobLog implements TaskLogger {
 }
 
 function line(timestamp: string, level: string, message: string, { error, ...rest }: Fields): string {
-  const fields = withoutRequests(error === undefined ? rest : { ...rest, error: errorText(error) }) as Fields;
+  const fields = error === undefined ? rest : { ...rest, error: errorText(error) };
   const head = { timestamp, level: level.toUpperCase(), message: truncate(message) };
   try {
     const text = dumps({ ...withoutClashes(fields, Object.keys(head)), ...head });

@@ -2,13 +2,7 @@
  * The logger used in a pool's child process or thread. It forwards each line to the worker, which writes all lines to
  * one log in order.
  */
-import {
-  errorNameAndMessage,
-  errorText,
-  fieldsToJson,
-  readMessage,
-  readPrintedFields,
-} from '../../../log/normalize-args.ts';
+import { errorNameAndMessage, errorText, fieldsToJson, readMessage, readFields } from '../../../log/normalize-args.ts';
 import { SEVERITY, type LogMethod } from '../../../log/levels.ts';
 import type { LogFields, Logger } from '../../../log.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
@@ -40,7 +34,7 @@ export class ChildLogger implements Logger {
   readonly critical = (message: string, fields?: LogFields): void => this.#write('critical', message, fields);
 
   child(fields: LogFields): Logger {
-    return new ChildLogger(this.#options, { ...this.#fields, ...fields });
+    return new ChildLogger(this.#options, { ...this.#fields, ...readFields('', fields) });
   }
 
   isEnabled(level: LogMethod): boolean {
@@ -50,7 +44,7 @@ export class ChildLogger implements Logger {
   #write(level: LogMethod, message: unknown, given: unknown): void {
     if (!this.isEnabled(level)) return;
     const head: ChildLine = [level, readMessage(message), this.#isTask];
-    const { error, ...rest } = { ...this.#fields, ...readPrintedFields(message, given) };
+    const { error, ...rest } = { ...this.#fields, ...readFields(message, given) };
     const fields = error === undefined ? rest : { ...rest, error: [...errorNameAndMessage(error), errorText(error)] };
     this.#options.send({ kind: FRAME.log, seq: 0, head: JSON.stringify(head), body: fieldsToJson(fields) });
   }

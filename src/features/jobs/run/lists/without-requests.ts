@@ -3,9 +3,6 @@ import { types } from 'node:util';
 import { encodeTyped } from '../../../../protocol/serializers/json-types.ts';
 import { withoutRequest } from '../../../../util/values/http-request.ts';
 
-/** Occurs in the JSON of a request that has `toJSON`. One without it has functions, and so no JSON. */
-export const SIGN_OF_REQUEST = /"method": "[A-Z]+", "(?:url|headers)": /u;
-
 /** Returns a copy without requests, or the value itself if it has none. Never throws: the encoder decides what is refused. */
 export function withoutRequests(value: unknown, seen = new Map<object, unknown>()): unknown {
   if (typeof value !== 'object' || value === null) return value;

@@ -15,6 +15,8 @@ export interface OldJobs {
   readonly statuses: readonly JobStatus[];
   /** Selects only jobs that finished before this time, in Unix milliseconds. */
   readonly endedBeforeMs: number;
+  /** Deletes what the history has kept of a job's failure. */
+  readonly eraseFailure: (id: string) => Promise<void>;
 }
 
 /**
@@ -60,6 +62,7 @@ export async function forgetOldJobs(store: JobStore, backend: Backend, old: OldJ
       for (const job of ended) {
         needed ??= await neededChildren(store);
         if (needed.has(job.id) || (await leadsOn(store, job))) continue;
+        await old.eraseFailure(job.id);
         await forgetJob(store, backend, job);
         forgotten += 1;
         offset -= 1;
