@@ -41,7 +41,12 @@ const LASTING_KEYS = {
   },
   'revokes by stamp': { 'celeriac:revoked-stamps': 'listed' },
   'revokes just before the stop': { 'celeriac:revoke-search:*': 'ttl' },
-  'killed workers': { 'celeriac:answers:*': 'listed', unacked_mutex: 'ttl' },
+  'killed workers': {
+    'celeriac:answers:*': 'listed',
+    'celeriac:runners': 'listed',
+    'celeriac:running:*': 'listed',
+    unacked_mutex: 'ttl',
+  },
   'killed requesters': { 'celeriac:asker:*': 'ttl' },
   'Python workers': { 'celeriac:python-queues': 'bounded' },
   chords: { 'celeriac:chord:*': 'ttl' },

@@ -27,6 +27,7 @@ const RECORD_AFTER_MS = 1000;
 const CHECK_MS = 100;
 /** An outage of the broker keeps a plain task's outcome out of the result backend for at most this long. */
 const MAX_DELETE_WAIT_MS = 2000;
+const TAKEN = 'it was failed, rerun or revoked while this worker counted as dead';
 
 export class RecordedRuns implements WorkerFeature, OwnedResources {
   /** True if Redis had any worker's records at the last maintenance. An idle worker otherwise asks for none. */
@@ -60,7 +61,9 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     const { delivery, body } = request;
     if (hasNoFailureFollowUps(body.embed) || this.#ports.channel.isBroadcast(delivery)) return request.ackEarly();
     this.#instances.add(delivery.instance);
-    return request.ackEarly(nameOf(request));
+    return request
+      .ackEarly(nameOf(request))
+      .then((isOurs) => isOurs && (this.#isCertain(request) || this.#mayStart(request)));
   }
 
   /** Deletes a run's record, and marks the run as fenced if its outcome must be dropped. */
@@ -109,7 +112,7 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     const missing = new Set(ids);
     for (const request of this.#ports.state.active) {
       const { record } = request.delivery;
-      if (record !== undefined && missing.has(idOf(record)) && this.#needsRecord(request)) this.#write(request);
+      if (record !== undefined && missing.has(idOf(record)) && this.#needsRecord(request)) void this.#write(request);
     }
   }
 
@@ -124,7 +127,7 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
         startedAt,
       } = request;
       const isDue = record === undefined ? Number(startedAt) <= dueAt : record.instance !== channel.instance;
-      if (isDue && this.#needsRecord(request)) this.#write(request);
+      if (isDue && this.#needsRecord(request)) void this.#write(request);
     }
     this.#timer = runs.length === 0 ? undefined : setTimeout(() => this.#check(), CHECK_MS).unref();
   }
@@ -147,13 +150,22 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     return membership.hasValidLease && delivery.instance === instance;
   }
 
-  #write(request: Request): void {
+  /** The reply to an ack may arrive after an outage, in which another worker has failed the task and called its errbacks. */
+  async #mayStart(request: Request): Promise<boolean> {
+    const { name, id, delivery, logFields } = request;
+    await this.#write(request);
+    if (!this.#taken.has(delivery)) return true;
+    this.#ports.logger.warn(`Task ${name}[${id}] does not start: ${TAKEN}`, logFields);
+    return false;
+  }
+
+  #write(request: Request): Promise<void> {
     const { delivery } = request;
     const { instance } = this.#ports.channel;
     const former = delivery.record ?? { instance, name: nameOf(request) };
     delivery.record = { instance, name: former.name };
     this.#instances.add(instance);
-    void this.#change(delivery, { ...former, next: { instance, entry: entryText(delivery.raw, delivery.queue) } });
+    return this.#change(delivery, { ...former, next: { instance, entry: entryText(delivery.raw, delivery.queue) } });
   }
 
   async #end(request: Request): Promise<void> {
@@ -163,10 +175,7 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     await deleting;
     if (!this.#taken.has(delivery)) return;
     request.isFenced = true;
-    this.#ports.logger.error(
-      `Task ${name}[${id}] has ended, but its outcome is dropped: it was failed, rerun or revoked while this worker counted as dead`,
-      logFields,
-    );
+    this.#ports.logger.error(`Task ${name}[${id}] has ended, but its outcome is dropped: ${TAKEN}`, logFields);
   }
 
   #delete(delivery: Delivery): Promise<void> {

@@ -144,13 +144,18 @@ test.each([
   expect(service.output()).toContain("The app's SIGTERM handlers run after the shutdown");
 });
 
-test.each([
-  ['exit', 0],
-  ['crash', 1],
-])('the worker logs the ids of running tasks if a task makes the process %s', async (name, code) => {
+test("an error in a task's bare microtask ends the worker, once the running tasks have finished", async () => {
+  const { worker, result, gate, logged } = await busyWorker();
+  await app.sendTask('crash');
+  await logged('get 30 s to finish');
+  gate.open();
+  expect([await worker.ended, await result.state()]).toEqual([1, 'SUCCESS']);
+});
+
+test('the worker logs the ids of running tasks if a task makes the process exit', async () => {
   const { worker, result } = await busyWorker();
-  await app.sendTask(name);
-  expect(await worker.ended).toBe(code);
+  await app.sendTask('exit');
+  expect(await worker.ended).toBe(0);
   expect(worker.output()).toContain(`gated[${result.id}] is still running as the worker exits; it is not delivered`);
 });
 

@@ -13,7 +13,7 @@ const app = join(import.meta.dirname, '../../fixtures/apps/careless.mjs');
 
 async function start() {
   const url = server.freshDb();
-  const worker = await startWorker({ broker: url }, { app, args: ['-c', '4', '--without-mingle'] });
+  const worker = await startWorker({ broker: url }, { app, args: ['-c', '5', '--without-mingle'] });
   const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   const call = async (name: string, ...args: unknown[]) => (await client.sendTask(name, { args })).get({ timeout: 60 });
   const begin = async (name: string) => {
@@ -69,6 +69,7 @@ describe('an error that a task leaves behind', () => {
 test('after an error outside any task, early-acknowledged tasks finish, no late-acknowledged one fails, and the worker exits', async () => {
   const { worker, client, begin } = await start();
   const [early, late, failing] = [await begin('early'), await begin('late'), await begin('late-failing')];
+  const unfinished = await begin('late');
   worker.child.kill('SIGWINCH');
   await until('the error', () => worker.output().includes('get 30 s to finish'));
   const next = await client.sendTask('early', { args: [closedGate().path] });
@@ -84,6 +85,7 @@ test('after an error outside any task, early-acknowledged tasks finish, no late-
     'PENDING',
   ]);
   expect(String(await client.broker.command('HVALS', 'unacked'))).toContain(failing.result.id);
+  expect(worker.output()).toContain(`late[${unfinished.result.id}] is still running as the worker exits`);
 });
 
 releaseTest('an early-acknowledged task that outlasts those 30 seconds fails', async () => {

@@ -10,7 +10,7 @@ import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { snapshot } from '../../support/lost-writes.ts';
-import { calls, Proxy } from '../../support/proxy.ts';
+import { calls, Proxy, type Matcher } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { setGoneSince } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
@@ -165,6 +165,21 @@ test('a worker that returns too late drops the outcome of a task with follow-ups
   expect(await Promise.all(['chained', 'replaced', 'plain'].map(s.state))).toEqual(['FAILURE', 'FAILURE', 'SUCCESS']);
   expect(await s.followUps()).toEqual(['refund chained', 'refund replaced']);
   expect(s.lines.filter((line) => /^error.*has ended, but its outcome is dropped/iu.test(line))).toHaveLength(2);
+});
+
+test('a task does not start if the reply to its ack arrives after another worker has failed it', async () => {
+  const s = await shop({ celeriacLeaseSeconds: 1 });
+  const isAck: Matcher = (command, reply) =>
+    command.some((word) => word.startsWith('["a","pay"')) && !String(reply).includes('NOSCRIPT');
+  await Promise.all([s.proxy.hold('reply', isAck), s.order('a')]);
+  s.proxy.refuse(true);
+  await s.startOther();
+  await until('the death', async () => (await s.redis.command('ZSCORE', keys.members, s.instance)) === null);
+  await s.endGrace();
+  s.proxy.refuse(false);
+  reconnectNow();
+  await until('the reply', () => s.lines.some((line) => line.includes('pay[a] does not start')));
+  expect([await s.followUps(), s.effects.includes('pay a')]).toEqual([['refund a'], false]);
 });
 
 test('a worker that returns in time moves its records to its new id, and finishes its tasks', async () => {
