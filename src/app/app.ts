@@ -2,6 +2,7 @@
  * The public app: the core, composed with the features and the operations. The members that pass the app to user code
  * are here too, because their types name it.
  */
+import { DeadLetters } from '../broker/admin/dead-letters.ts';
 import { setLatestApp } from '../canvas/canvas-app.ts';
 import { recordNewApp } from '../client/second-apps.ts';
 import { appParts, CoreApp } from '../client/app.ts';
@@ -60,6 +61,19 @@ export class Celeriac extends CoreApp {
   readonly history: TaskHistory = new TaskHistory(() => {
     const { bindings, events } = this[appParts].broker();
     return { ...operationsPortsOf(this), app: this, bindings, events };
+  });
+  /** Lists, requeues or deletes dead letters, which are messages that no celeriac worker could run. Not in Celery. */
+  readonly deadLetters: DeadLetters = new DeadLetters(() => {
+    const { redis, bindings, settings } = this[appParts].broker();
+    const { keys, prioritySteps } = settings;
+    return {
+      redis,
+      bindings,
+      keys,
+      prioritySteps,
+      logger: this.logger,
+      resend: (letter) => this.history.requeue(letter),
+    };
   });
 
   /**

@@ -21,15 +21,15 @@ export class FailedResults {
 
   /**
    * Reads the results of these tasks. A result that cannot be decoded is deleted, which also makes it PENDING.
-   * @param lostState - if the first task was lost, the state that it left, which counts as a failure
+   * @param staleState - the state that the first task has left without storing its end, which counts as a failure
    */
-  static async read(backend: Backend, taskIds: readonly string[], lostState?: string): Promise<FailedResults> {
+  static async read(backend: Backend, taskIds: readonly string[], staleState?: string): Promise<FailedResults> {
     const metas = backend.isEnabled ? await backend.fetchMany(taskIds) : [];
     const records: ResultRecord[] = [];
     for (const [at, taskId] of taskIds.entries()) {
       const meta = metas[at];
       if (meta instanceof Error) await backend.forget(taskId);
-      else if (meta !== undefined && (meta.status === FAILURE || (at === 0 && meta.status === lostState)))
+      else if (meta !== undefined && (meta.status === FAILURE || (at === 0 && meta.status === staleState)))
         records.push(recordOf(taskId, meta));
     }
     return new FailedResults(backend, records);

@@ -9,6 +9,7 @@ import { printable } from '../../log/celery-log-lines.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import { withoutCrashes } from '../../protocol/crashes.ts';
 import { withoutSentAt } from '../../protocol/sent-at.ts';
+import { isOutOfMemory } from '../../redis/base/classify-error.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { checkFilter, type FilterFields } from '../../util/values/filter.ts';
 import type { Bindings } from '../routing/bindings.ts';
@@ -71,6 +72,16 @@ export interface DeadLettersPort {
   readonly bindings: Bindings;
   readonly prioritySteps: readonly number[];
   readonly logger: Logger;
+  /** Requeues a task's dead letter, and removes the traces of its failure. Returns false if the dead letter is gone. */
+  readonly resend?: (letter: Resend) => Promise<boolean>;
+}
+
+export interface Resend {
+  readonly letterId: string;
+  readonly taskId: string;
+  readonly envelope: Envelope;
+  readonly text: Buffer;
+  readonly lists: readonly string[];
 }
 
 /** An entry of the dead letter stream, with the exchange and routing key needed to requeue it. */
@@ -149,7 +160,8 @@ export class DeadLetters {
   /**
    * Sends dead letters back to the queues they came from. Sending the message and deleting the dead letter is atomic,
    * so a message is never lost or duplicated. A message that still cannot run becomes a dead letter again. For a task
-   * with the `unique` option, the original send time is removed, so it counts as a new call.
+   * with the `unique` option, the original send time is removed, so it counts as a new call. As after a rerun, a
+   * failed task and the rest of its chain are PENDING again.
    *
    * @returns the ids of the requeued dead letters. The others no longer existed, or were left in place (with a warning
    * in the log) because their queue is unknown.
@@ -177,9 +189,12 @@ export class DeadLetters {
       for await (const entry of this.#select(choice)) {
         const lists = await listsOf(entry);
         if (lists === null) continue;
-        const id = { answersKey: answers, field: 'answer:0', number: (calls += 1) };
         const letter = { ...entry, message: withoutCrashes(withoutSentAt(entry.message)) };
-        if ((await RELEASE_DEAD_LETTER.run(redis, id, keys, letter, lists)).existed) released.push(entry.id);
+        const release = async (): Promise<boolean> => {
+          const id = { answersKey: answers, field: 'answer:0', number: (calls += 1) };
+          return (await RELEASE_DEAD_LETTER.run(redis, id, keys, letter, lists)).existed;
+        };
+        if ((await this.#resend(letter, lists)) ?? (await release())) released.push(entry.id);
       }
     } finally {
       // Delete the temporary hash in which the script cached its replies (so that a call resent after a lost connection
@@ -187,6 +202,17 @@ export class DeadLetters {
       if (calls > 0) await redis.command('DEL', answers).catch(() => undefined);
     }
     return released;
+  }
+
+  /** Returns undefined if the message is only to be moved, which a full Redis allows too. */
+  async #resend({ id, taskId, envelope, message }: Entry, lists: readonly string[]): Promise<boolean | undefined> {
+    if (taskId === null || envelope === null || lists.length === 0) return undefined;
+    try {
+      return await this.#port().resend?.({ letterId: id, taskId, envelope, text: message, lists });
+    } catch (error) {
+      if (isOutOfMemory(error)) return undefined;
+      throw error;
+    }
   }
 
   /**

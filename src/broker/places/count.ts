@@ -5,13 +5,17 @@
 import type { RedisPort } from '../../redis/base/port.ts';
 import { readMembers } from './members.ts';
 import type { Place, PlaceSettings } from './place.ts';
-import { SIZES, type Size } from './scripts.ts';
+import { COUNT_EARLY, SIZES, type Size } from './scripts.ts';
 
 /**
  * How many of a queue's messages are in its lists (`queued`), wait for an ETA (`parked`), or wait for a limit
  * (`limited`).
  */
 export type QueueCounts = Readonly<Record<'queued' | 'parked' | 'limited', number>>;
+
+/** Maximum number of a paused list's messages whose ETA is read for each count. The others count as queued. */
+const MAX_EXAMINED = 10_000;
+const PAGE = 500;
 
 type Sizes<P extends string> = Readonly<Record<P, readonly Size[]>>;
 
@@ -29,6 +33,37 @@ export async function countQueues(
     queues.map((queue) => sizesOf(settings, [queue])),
   );
   return new Map(queues.map((queue, i) => [queue, counts[i] as QueueCounts]));
+}
+
+/**
+ * Like `countQueues`, but for operators: a message with a future ETA in a paused queue counts as `parked`, because only the
+ * pause keeps a worker from parking it. `early` is the number of those.
+ */
+export async function countBacklogs(
+  redis: RedisPort,
+  settings: PlaceSettings,
+  queues: readonly string[],
+): Promise<Map<string, QueueCounts & { readonly early?: number }>> {
+  const { keys, prioritySteps } = settings;
+  const counts: Awaited<ReturnType<typeof countBacklogs>> = await countQueues(redis, settings, queues);
+  const filled = [...counts].filter(([, { queued }]) => queued > 0);
+  const paused = filled.length === 0 ? [] : ((await redis.command('HKEYS', keys.paused)) as string[]);
+  for (const [queue, { queued, parked, limited }] of filled.filter(([name]) => paused.includes(name))) {
+    let early = 0;
+    for (const step of prioritySteps) early += await countEarly(redis, keys.list(queue, step));
+    counts.set(queue, { queued: Math.max(0, queued - early), parked: parked + early, limited, early });
+  }
+  return counts;
+}
+
+async function countEarly(redis: RedisPort, list: string): Promise<number> {
+  let count = 0;
+  for (let from = 0; from < MAX_EXAMINED;) {
+    const { read, early } = await COUNT_EARLY.run(redis, list, from, PAGE);
+    if (read === 0) break;
+    [from, count] = [from + read, count + early];
+  }
+  return count;
 }
 
 /**

@@ -87,6 +87,18 @@ export const DETACH_LIST = defineScript({
   reply: reply.integer,
 });
 
+export const DETACH_DUE = defineScript({
+  file: 'broker/places/lua/detach-due.lua',
+  call: (list: string, detached: string, maxCount: number) => ({ keys: [list, detached], args: [maxCount] }),
+  reply: reply.record({ read: reply.integer, detached: reply.integer }),
+});
+
+export const COUNT_EARLY = defineScript({
+  file: 'broker/places/lua/count-early.lua',
+  call: (list: string, from: number, maxCount: number) => ({ keys: [list], args: [from, maxCount] }),
+  reply: reply.record({ read: reply.integer, early: reply.integer }),
+});
+
 export const LOCATE = defineScript({
   file: 'broker/places/lua/locate.lua',
   call: (keys: BrokerKeys, entries: readonly { readonly field: string; readonly queue: string }[]) => ({

@@ -71,7 +71,7 @@ export type RerunSource =
 
 export interface RerunMessage {
   readonly source: RerunSource;
-  readonly text: string;
+  readonly text: string | Buffer;
   readonly lists: readonly string[];
 }
 

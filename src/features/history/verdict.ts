@@ -23,6 +23,8 @@ const NOTES = {
   'maybe-finished': 'Worker {worker} died. Whether the task had finished by then was not recorded.',
   'worker-died': 'Worker {worker} died while it ran the task, and no message is left.',
   resent: 'It was sent again.',
+  resumed: 'It has failed, and was resumed as another job.',
+  restarted: 'It has failed, and was restarted as another job.',
   'given-up': 'It was lost with its worker, and then revoked.',
   expired: 'It expired before a worker started it.',
   terminated: 'It was terminated while it ran.',

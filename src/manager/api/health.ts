@@ -106,7 +106,9 @@ export class Health {
     const app = this.#app;
     const past = app.history.past();
     const deaths = past.then((known) => departedWorkers(known).filter(isRecentlyLost));
-    const records = past.then((known) => withCorrectedTimes(known.tasks(), known.workers));
+    const records = past.then(async (known) =>
+      withCorrectedTimes(await app.history.withContinuedJobs(known.tasks()), known.workers),
+    );
     const drops = records.then(async (all) => dropsIn(all, (await past).workers));
     const checks = {
       servers: () => this.#servers(),

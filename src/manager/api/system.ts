@@ -107,7 +107,7 @@ export class System {
   /** Counts the `served` queues, and those of the others that are not empty. */
   async #count(served: readonly string[], others: readonly string[]): Promise<QueueState[]> {
     const listed = new Set(served);
-    return [...(await this.#places.count([...new Set([...served, ...others])].sort()))]
+    return [...(await this.#places.countBacklogs([...new Set([...served, ...others])].sort()))]
       .map(([name, { queued, limited, parked }]) => ({ name, scheduled: parked, waiting: queued + limited }))
       .filter(({ name, waiting, scheduled }) => listed.has(name) || waiting + scheduled > 0);
   }

@@ -3,6 +3,7 @@
  * task events of all workers, which the manager (celeriac's HTTP server) records.
  */
 // oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
+import type { Resend } from '../../broker/admin/dead-letters.ts';
 import { checkNames } from '../../canvas/call-checks.ts';
 import { InputError } from '../../errors.ts';
 import { announceSend } from '../../features/history/announced-sends.ts';
@@ -34,6 +35,7 @@ import { argumentMaskOf } from '../base/secret-arguments.ts';
 import type { RevokeReport, RevokeWaitingOptions } from '../waiting/waiting-actions.ts';
 import { WorkflowGraph } from '../workflow/workflow-graph.ts';
 import type { Workflow } from '../workflow/workflow-types.ts';
+import { ContinuedJobs } from './continued-jobs.ts';
 import { departedWorkers, type DepartedWorker } from './departed-workers.ts';
 import type { HistoryPorts } from '../rerun/ports.ts';
 import type { Rerun, RerunOptions } from '../rerun/rerun.ts';
@@ -115,6 +117,7 @@ export class TaskHistory {
   /** Set in an excerpt, which has only what the history says about this id. */
   readonly #aboutId: string | undefined;
   readonly #excerpts = new TokenBucket(EXCERPTS_PER_MINUTE / 60, performance.now(), EXCERPTS_PER_MINUTE);
+  readonly #continued = new ContinuedJobs(() => this.#ports());
   #isLoaded = false;
   #opened: Sources | undefined;
   #refreshing: Promise<unknown> = Promise.resolve();
@@ -404,6 +407,18 @@ export class TaskHistory {
     return new Flags(redis, keys).read('lost-part', taskIds);
   }
 
+  /** Requeues a dead letter for `app.deadLetters`. @internal */
+  async requeue(letter: Resend): Promise<boolean> {
+    const { requeueTask } = await import('./on-demand.ts');
+    const { keys: historyKeys, failures } = this.#sources();
+    return requeueTask({ ...this.#ports(), historyKeys, failures }, letter);
+  }
+
+  /** Returns all these tasks of the history as its lists show them. @internal */
+  withContinuedJobs(tasks: Iterable<TaskRecord>): Promise<TaskRecord[]> {
+    return this.#continued.apply([...tasks]);
+  }
+
   async #rerun(taskId: string, options: RerunOptions, sourceQueues: SourceQueues): Promise<Rerun> {
     const { rerun } = await import('./on-demand.ts');
     const { keys, failures, recorded: known, states } = this.#sources();
@@ -417,14 +432,17 @@ export class TaskHistory {
   /** Returns a copy of the task, with its traceback or result from the result backend if no event had it. */
   async #completed(task: TaskRecord): Promise<PastTask> {
     const ports = this.#ports();
-    const copy = structuredClone(this.#masker()(task));
+    const [shown = task] = await this.#continued.apply([task], false);
+    const copy = structuredClone(this.#masker()(shown));
     const isLacking =
       task.state === 'FAILURE' ? task.traceback === undefined : task.state === 'SUCCESS' && task.note !== undefined;
     if (!isLacking) return copy;
     const { withStoredOutcome } = await import('./on-demand.ts');
     const backend = await ports.backend();
     const [stored = null] = backend.isEnabled ? await backend.fetchMany([task.id]) : [];
-    return stored instanceof Error ? copy : withStoredOutcome(copy, stored, ports.config);
+    return stored instanceof Error
+      ? copy
+      : { ...withStoredOutcome({ ...copy, state: task.state }, stored, ports.config), state: copy.state };
   }
 
   async #failedIds(filter: TaskFilter): Promise<string[]> {
@@ -438,7 +456,7 @@ export class TaskHistory {
     await states.checkAll();
     const masked = this.#masker();
     const selected: TaskRecord[] = [];
-    for (const task of states) {
+    for (const task of await this.withContinuedJobs(states)) {
       const shown = masked(task);
       if (matches(shown)) selected.push(shown);
     }

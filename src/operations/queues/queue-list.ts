@@ -53,7 +53,7 @@ export async function listQueues(ports: FleetPorts, { timeout = 1 }: ListQueuesO
   const deadLetters = await places.countDeadLetters();
   const names = [...new Set([...(await fleet.allQueues()), ...pauses.keys(), ...deadLetters.keys()])].sort();
   const taken = await places.countTaken(names);
-  const statuses = [...(await places.count(names))].map(async ([name, { queued, parked, limited }]) => {
+  const statuses = [...(await places.countBacklogs(names))].map(async ([name, { queued, parked, limited }]) => {
     const pause = pauses.get(name);
     return {
       name,

@@ -9,6 +9,8 @@ import type { OperationsPorts } from '../base/ports.ts';
 import { survey } from '../state/survey.ts';
 
 export type LostRun =
+  /** The task has failed, and has not been sent since. */
+  | { readonly kind: 'failed' }
   /** The task was acknowledged early, so its message is gone. */
   | { readonly kind: 'lost' }
   /** The dead worker still holds the message. `requeue` returns false if that has changed. */
@@ -20,7 +22,7 @@ export type LostRun =
       readonly requeue: () => Promise<boolean>;
     };
 
-/** Returns null unless it is known that the task's worker died, and that no other worker or queue has the task. */
+/** Returns null unless it is known that the task has failed or its worker died, and that no other worker or queue has the task. */
 export async function lostRunOf(ports: OperationsPorts, id: string): Promise<LostRun | null> {
   const fleet = await Fleet.open(ports);
   const { surveyed } = await survey(ports, fleet, [id], { queues: await fleet.allQueues() });
@@ -28,6 +30,7 @@ export async function lostRunOf(ports: OperationsPorts, id: string): Promise<Los
   if (evidence === undefined) return null;
   const { message, run } = evidence;
   if (verdict?.state === 'LOST') return { kind: 'lost' };
+  if (verdict?.state === 'FAILURE') return { kind: 'failed' };
   // A held message is PENDING only if its worker is dead.
   if (verdict?.state !== 'PENDING' || message?.place !== 'held' || message.taskName === null) return null;
   // Redis does not say which Python worker holds a message. One that was taken after the death has another holder.

@@ -5,7 +5,7 @@
  */
 import { newDeliveryTag } from '../../broker/base/delivery-tag.ts';
 import { priorityStep } from '../../broker/base/priorities.ts';
-import { unsentTasks } from '../../canvas/follow-ups/unsent-tasks.ts';
+import { unsentTasks, type UnsentTask } from '../../canvas/follow-ups/unsent-tasks.ts';
 import { InputError } from '../../errors.ts';
 import type { Failure, Failures } from '../../features/history/failures.ts';
 import type { HistoryKeys } from '../../features/history/keys.ts';
@@ -53,8 +53,8 @@ export interface RerunPlan {
   readonly source: RerunSource;
   /** Ids of the later tasks of its chain, which the rerun can still complete. */
   readonly following: readonly string[];
-  /** If the task was lost, the state that its last run left in the result backend. */
-  readonly lostState?: string;
+  /** The state that its last run has left in the result backend, if that run was lost or has ignored its result. */
+  readonly staleState?: string;
   /** Deletes the record of a lost run, or fails the chord that waits for a lost task whose message is gone. */
   readonly endLostRun?: () => Promise<void>;
   /** Builds the message and passes it to `push`. */
@@ -125,9 +125,16 @@ export async function planRerun(ports: RerunPorts, taskId: string, changes: Chan
     }
   }
 
-  const lost = await lostRun(ports, taskId);
+  const lost = await lostRun(ports, taskId, !mayHaveFailed);
   if (lost === null && !mayHaveFailed) refuseState(taskId, state);
-  if (lost === null) refuse(taskId, (await whyDiscarded(ports, taskId, stored)) ?? 'no failure of it is stored');
+  if (lost?.kind === 'failed' && !mayHaveFailed) {
+    // A task that ignores its result keeps the last state that it has reported, such as PROGRESS.
+    await refuseJob(ports, taskId);
+    const message = (await keptMessage()) ?? refuse(taskId, 'it ignores its result, and its message was not kept');
+    return { ...(await fromMessage(ports, taskId, message, changes)), staleState: state };
+  }
+  if (lost === null || lost.kind === 'failed')
+    refuse(taskId, (await whyDiscarded(ports, taskId, stored)) ?? 'no failure of it is stored');
   if (lost.kind === 'held') {
     rejectOtherScope(ports.config, taskId, lost.headers, changes.scope);
     if (isChanged(changes)) refuse(taskId, 'its arguments cannot be changed, since its message is requeued as it is');
@@ -135,7 +142,7 @@ export async function planRerun(ports: RerunPorts, taskId: string, changes: Chan
   }
   await refuseJob(ports, taskId);
   const recorded = await recordedMessageOf(ports, taskId);
-  if (recorded !== null) return { ...(await fromRecord(ports, taskId, recorded, changes)), lostState: state };
+  if (recorded !== null) return { ...(await fromRecord(ports, taskId, recorded, changes)), staleState: state };
   const message = await keptMessage();
   const plan = await (message === null
     ? fromResult(ports, taskId, lostCall(taskId, stored), failure, changes)
@@ -143,14 +150,15 @@ export async function planRerun(ports: RerunPorts, taskId: string, changes: Chan
   const isEarlier = message !== null || state === RETRY;
   const notes = [LOST_NOTE, ...(isEarlier ? [EARLIER_NOTE] : []), ...plan.notes];
   const chord = message === null ? await chordAwaiting(ports, taskId, stored?.groupId ?? null) : null;
-  if (chord === null) return { ...plan, lostState: state, notes };
+  if (chord === null) return { ...plan, staleState: state, notes };
   notes.push(LOST_PART_NOTE, ...(chord.bodyId === undefined ? [UNKNOWN_BODY_NOTE] : []));
-  return { ...plan, lostState: state, notes, endLostRun: () => failLostPart(ports, taskId, chord) };
+  return { ...plan, staleState: state, notes, endLostRun: () => failLostPart(ports, taskId, chord) };
 }
 
-async function lostRun(ports: RerunPorts, taskId: string): Promise<LostRun | null> {
+async function lostRun(ports: RerunPorts, taskId: string, seemsToRun: boolean): Promise<LostRun | null> {
   // Asking the workers takes seconds, which a bulk rerun must not spend on each task that is known to have ended.
-  if (READY_STATES.has((await ports.recorded(taskId))?.state ?? '')) return null;
+  const { state = '' } = (await ports.recorded(taskId)) ?? {};
+  if (READY_STATES.has(state) && !(seemsToRun && state === FAILURE)) return null;
   return lostRunOf(ports, taskId);
 }
 
@@ -218,7 +226,7 @@ async function fromMessage(
   }
   // A chord that the task is a part of is not in the chain, but in the `chord` option. It is not reset, because it
   // cannot complete once it has failed.
-  const following = (body?.embed.chain ?? []).flatMap((step) => unsentTasks(step, ports.app));
+  const following = followingTasks(ports, body);
   const isChordPart = (body?.embed.chord ?? null) !== null || following.some(({ isPart }) => isPart);
   return {
     taskName,
@@ -245,6 +253,10 @@ async function fromRecord(
     if (!(await recorded.discard())) refuse(taskId, 'a worker is storing its failure now. Try again');
   };
   return { ...plan, notes: [LOST_NOTE, ...plan.notes], endLostRun };
+}
+
+export function followingTasks({ app }: Pick<RerunPorts, 'app'>, body: TaskBody | null): UnsentTask[] {
+  return (body?.embed.chain ?? []).flatMap((step) => unsentTasks(step, app));
 }
 
 function callIn(stored: TaskMeta | null): StoredCall | null {
@@ -384,7 +396,7 @@ function deliveryInfoOf({ properties: { delivery_info: info } }: Envelope): Read
  * Decodes a message's body. Returns null for protocol 1, or for a serializer that only the worker's app has. Such a
  * message can still be resent unchanged.
  */
-async function bodyOf({ config }: RerunPorts, envelope: Envelope): Promise<TaskBody | null> {
+export async function bodyOf({ config }: Pick<RerunPorts, 'config'>, envelope: Envelope): Promise<TaskBody | null> {
   try {
     const accept = acceptSet([envelope.contentType ?? 'json']);
     return readTaskBody(await readTaskPayload(envelope, { accept, maxBytes: config.celeriacMaxMessageBytes }));

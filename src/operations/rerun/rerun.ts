@@ -76,11 +76,11 @@ async function prepareAndSend(
     if ('requeue' in plan) return (await plan.requeue()) ? plan : refuse(taskId, NOT_REQUEUED);
     await plan.endLostRun?.();
     const backend = await ports.backend();
-    const results = await FailedResults.read(backend, [taskId, ...plan.following], plan.lostState);
+    const results = await FailedResults.read(backend, [taskId, ...plan.following], plan.staleState);
     await plan.publish(async (message) => {
       const unsentSeconds = plan.source.kind === 'result' ? ports.config.celeriacFailedMaxAge : 0;
       if (!(await lock.begin(unsentSeconds))) refuse(taskId, 'reading its failure took too long. Try again');
-      if (backend.isEnabled) await discardSteps(ports, taskId, message.text);
+      if (backend.isEnabled) await discardSteps(ports, taskId, message.text.toString());
       await new Flags(ports.redis, ports.historyKeys).set('rerun', taskId, String(Date.now()));
       const reply = await sendAsPending(results, () => lock.send(message));
       if (reply !== 'sent') refuse(taskId, reply === 'dropped' ? 'its message has just been dropped' : SENT_BY_ANOTHER);
@@ -109,7 +109,7 @@ async function discardSteps({ config, backend }: RerunPorts, id: string, raw: st
  * Resets the results and sends the rerun. The failures are restored only if it is certain that no rerun is on its way.
  * If the connection to Redis is lost, that is unknown, and the results stay PENDING.
  */
-async function sendAsPending(results: FailedResults, send: () => Promise<RerunReply>): Promise<RerunReply> {
+export async function sendAsPending(results: FailedResults, send: () => Promise<RerunReply>): Promise<RerunReply> {
   await results.reset().catch(async (error: unknown) => {
     await results.restore();
     throw error;

@@ -6,6 +6,7 @@
 import { mayBeAlive } from '../../broker/places/members.ts';
 import { revokedStore } from '../../broker/control/revoked-store.ts';
 import { BROWSED_PLACES, Browser, type Browsed, type BrowsedPlace } from '../../broker/places/browser.ts';
+import { PausedQueues } from '../../broker/places/paused-queues.ts';
 import type { HeldMessage } from '../../broker/places/place.ts';
 import { literalPartOf } from '../../broker/places/places.ts';
 import { InputError } from '../../errors.ts';
@@ -113,6 +114,10 @@ export async function listWaiting(ports: ListPorts, query: WaitingQuery = {}): P
     throw new InputError('the key of a limit needs the name of that limit');
   const fleet = await Fleet.open(ports, REPLY_TIMEOUT);
   const queues = queue === undefined ? await fleet.allQueues() : [queue];
+  const paused = await new PausedQueues(redis, settings.keys).all();
+  const places = state === undefined ? BROWSED_PLACES : PLACES_OF[state];
+  // No worker takes the scheduled messages out of a paused queue's lists.
+  const hasEarlyQueued = state === 'scheduled' && queues.some((name) => paused.has(name));
   const chunks = new Browser(redis, settings).read({
     queues,
     waitLists:
@@ -124,7 +129,7 @@ export async function listWaiting(ports: ListPorts, query: WaitingQuery = {}): P
             mask: keyMaskOf(ports.config, ports.tasks),
           }),
     otherQueues: queue === undefined,
-    places: (state === undefined ? BROWSED_PLACES : PLACES_OF[state]).filter(
+    places: (hasEarlyQueued ? [...places, 'queued' as const] : places).filter(
       (place) => problem !== 'abandoned' || place === 'held',
     ),
     includesUndecodable: true,
@@ -139,7 +144,7 @@ export async function listWaiting(ports: ListPorts, query: WaitingQuery = {}): P
   for await (const chunk of chunks) {
     for (const hit of chunk.hits) {
       const { message } = hit;
-      const task = describeWaiting(message, config, mask);
+      const task = describeWaiting(message, config, mask, paused.has(message.queue));
       if (!matches(task, message.taskName)) continue;
       if (message.place === 'held') holders ??= await askHolders(ports, fleet);
       const located = message.place === 'held' ? await holders?.locate(task, message) : task;

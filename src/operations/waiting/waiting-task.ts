@@ -64,7 +64,12 @@ function etaMsOf({ envelope }: Browsed['message']): number | null {
 export const isEarly = (message: Browsed['message']): boolean => (etaMsOf(message) ?? 0) > Date.now();
 
 /** Describes what the message itself shows. `listWaiting` adds its worker, stored revokes and expiry. */
-export function describeWaiting(message: Browsed['message'], config: Config, mask: ArgumentMask): WaitingTask {
+export function describeWaiting(
+  message: Browsed['message'],
+  config: Config,
+  mask: ArgumentMask,
+  isQueuePaused = false,
+): WaitingTask {
   const { headers, properties } = message.envelope;
   const reprs = config.celeriacHideArguments ? [] : [headers['argsrepr'], headers['kwargsrepr']].map(textOrNull);
   const [args = null, kwargs = null] = reprs.map(
@@ -75,7 +80,7 @@ export function describeWaiting(message: Browsed['message'], config: Config, mas
   const canStart = isEarly(message) && message.place === 'parked' && waits === null;
   const sentMs = sentAtMs(properties['delivery_tag']);
   const states = {
-    queued: 'queued',
+    queued: isQueuePaused && isEarly(message) ? 'scheduled' : 'queued',
     parked: 'scheduled',
     limited: 'limited',
     held: isEarly(message) ? 'scheduled' : 'reserved',
@@ -95,7 +100,7 @@ export function describeWaiting(message: Browsed['message'], config: Config, mas
     eta: etaMs === null ? null : new Date(canStart ? Math.min(etaMs, message.dueAt * 1000) : etaMs),
     sentAt: sentMs === null ? null : new Date(sentMs),
     retries: Number.isSafeInteger(headers['retries']) ? Number(headers['retries']) : 0,
-    ahead: message.place === 'queued' ? message.ahead : null,
+    ahead: message.place === 'queued' && states.queued === 'queued' ? message.ahead : null,
     isInWorker: message.place === 'held',
     worker: null,
     isWorkerLost: false,

@@ -175,7 +175,7 @@ class TaskLocator {
     if (isReady && !isPaused && own.waitsFor.kind === 'time')
       this.hold = await versionHold(this.#ports, this.#fleet, message);
     if (this.hold?.lacksWorker === true) return { ...own, waitsFor: { kind: 'consumer', needs: 'other' } };
-    if (isEarly && waits === null) return own;
+    if (isEarly && waits === null) return isPaused ? { ...own, place: 'scheduled', ahead: null } : own;
     if (isPaused) return { ...own, waitsFor: { kind: 'queue-resume' } };
     const takers = message.place === 'queued' ? consumers : this.#fleet.celeriacConsumersOf(message.queue);
     if (takers.length === 0) return { ...own, waitsFor: { kind: 'consumer' } };

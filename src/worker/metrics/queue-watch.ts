@@ -53,7 +53,7 @@ export class QueueWatch {
    * counts as an empty queue. Rejects while Redis is unreachable.
    */
   async collect(consumed: readonly string[]): Promise<Map<string, QueueStats>> {
-    const counts = await this.#places.count(await this.#queuesToReport(consumed));
+    const counts = await this.#places.countBacklogs(await this.#queuesToReport(consumed));
     const figures = [...counts].map(async ([queue, { queued, limited }]) => {
       const oldest = queued + limited === 0 ? null : await oldestIn(this.#options.redis, this.#options, queue);
       const isKnown = queued + limited === 0 || (oldest !== null && (oldest.isExact || oldest.seconds > 0));

@@ -93,6 +93,8 @@ test('job lists omit large results and errors, and set isResultOmitted', async (
     ['failed', meta({ status: 'FAILURE', result: { exc_type: 'E', exc_message: [large], exc_module: 'm' } })],
     ['last', JSON.stringify({ result: large, status: 'SUCCESS' })],
     ['small', meta({ result: 'fits' })],
+    ['tree', `{"status": "SUCCESS", "result": {"name": "a", "children": ["${large}"]}, "children": []}`],
+    ['compact', meta({ result: 'fits', children: [large] })],
   ];
   for (const [id, text] of results) {
     await port.command('SET', store.keys.meta(id), JSON.stringify({ task_name: 'x', job_type: 'bytes' }));
@@ -105,6 +107,8 @@ test('job lists omit large results and errors, and set isResultOmitted', async (
     failed: ['failed', null, true],
     last: ['completed', null, true],
     small: ['completed', 'fits', false],
+    tree: ['completed', null, true],
+    compact: ['completed', 'fits', false],
   });
   expect(await manager.getJob('large')).toMatchObject({ result: large });
 });

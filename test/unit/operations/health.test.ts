@@ -375,6 +375,23 @@ test('failures are not counted where the successes beside them are missing', () 
   expect(runsByName(all, 5, [])).toMatchObject([{ runs: [{ id: 'new' }], latest: { atMs: 7, isReported: false } }]);
 });
 
+test.each([
+  ['FAILURE', ['failing-task']],
+  ['SUCCESS', []],
+  ['RESUMED', []],
+] as const)('failed runs are a condition only while their tasks need a rerun: %s', (state, kinds) => {
+  const steps = (['STARTED', 'FAILURE'] as const).map((each) => ({ state: each, atMs: ago(1), worker: 'a' }));
+  const all = Array.from({ length: 20 }, (_, at) => ({
+    id: `${at}`,
+    name: 'pay',
+    state,
+    atMs: ago(1),
+    worker: 'a',
+    steps,
+  }));
+  expect(derive({ tasks: runsByName(all, 0, []) }).map(({ kind }) => kind)).toEqual(kinds);
+});
+
 test('an unregistered task is named by its error', () => {
   expect(derive(unrun(20, { state: 'FAILURE', exception: "NotRegistered('shop.new')" }))).toMatchObject([
     { kind: 'dropped-task', subject: 'shop.new', affected: 20 },

@@ -2,7 +2,7 @@
  * Samples the depth of every queue. In a queue with a backlog it also counts the arrivals, which needs no events from
  * senders or workers (see count-arrivals.lua).
  */
-import { countQueues } from '../../../broker/places/count.ts';
+import { countBacklogs } from '../../../broker/places/count.ts';
 import type { PlaceSettings } from '../../../broker/places/place.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import { COUNT_ARRIVALS } from '../scripts.ts';
@@ -55,14 +55,18 @@ export class QueueSampler {
 
   async #read(queues: readonly string[], before: ReadonlyMap<string, Sample>): Promise<Map<string, Sample>> {
     const samples = new Map<string, Sample>();
+    // The lengths of these queues' lists are not their depths.
+    const withEarly = new Set<string>();
     for (let at = 0; at < queues.length; at += QUEUES_PER_CALL) {
-      const counts = await countQueues(this.#redis, this.#settings, queues.slice(at, at + QUEUES_PER_CALL));
-      for (const [queue, { queued, limited }] of counts)
+      const counts = await countBacklogs(this.#redis, this.#settings, queues.slice(at, at + QUEUES_PER_CALL));
+      for (const [queue, { queued, limited, early = 0 }] of counts) {
         samples.set(queue, { atMs: performance.now(), depth: queued + limited });
+        if (early > 0) withEarly.add(queue);
+      }
     }
     for (const [queue, untilMs] of this.#pausedUntil) if (untilMs < performance.now()) this.#pausedUntil.delete(queue);
     const deepest = [...samples]
-      .filter(([queue, { depth }]) => depth > 0 && !this.#pausedUntil.has(queue))
+      .filter(([queue, { depth }]) => depth > 0 && !this.#pausedUntil.has(queue) && !withEarly.has(queue))
       .sort(([, a], [, b]) => b.depth - a.depth);
     for (const [queue] of deepest.slice(0, MAX_EXAMINED))
       samples.set(queue, await this.#examine(queue, before.get(queue)));

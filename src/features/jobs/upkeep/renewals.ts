@@ -70,11 +70,7 @@ export class Renewals {
     const { backend, config, store } = this.#ports;
     const { keys } = store;
     await renewChords(this.#ports, [...this.#chords]);
-    for (const groupId of this.#chords) {
-      // The body of a header with nested groups gets the results that are stored under the members' own ids.
-      const header = await backend.groups.restore(groupId).catch(() => null);
-      for (const id of [header].flat(Infinity)) if (typeof id === 'string' && id !== '') this.#results.add(id);
-    }
+    for (const groupId of this.#chords) for (const id of await savedMembers(backend, groupId)) this.#results.add(id);
     await renew(backend, [...this.#results].map(backend.metas.key), config.resultExpires);
     const keysOf = (id: string): string[] => [keys.record(id), keys.meta(id), keys.checkpoint(id), keys.results(id)];
     await renew(backend, [...this.#failedJobs].flatMap(keysOf), keys.settings.metaSeconds);
@@ -91,6 +87,12 @@ export function chordsOf({ groupId, chord, chain }: Pick<MessageRecord, 'groupId
     });
   };
   return [...new Set([...(groupId !== null && chord != null ? [groupId] : []), ...within([chord, chain])])];
+}
+
+/** Returns the ids in a chord's saved header. The body of one with nested groups gets the results under those ids. */
+export async function savedMembers({ groups }: Backend, groupId: string): Promise<string[]> {
+  const header = await groups.restore(groupId).catch(() => null);
+  return [header].flat(Infinity).filter((id): id is string => typeof id === 'string' && id !== '');
 }
 
 /** Returns the lifetime of a chord in seconds, or null if it needs no renewal. */

@@ -37,7 +37,9 @@ export async function readBacklogs(
 ): Promise<Backlog[]> {
   const { redis, settings } = ports;
   const places = new Places(redis, settings);
-  const counts = new Map([...(await places.count(queues))].filter(([, { queued, limited }]) => queued + limited > 0));
+  const counts = new Map(
+    [...(await places.countBacklogs(queues))].filter(([, { queued, limited }]) => queued + limited > 0),
+  );
   for (const queue of fronts?.keys() ?? []) if (!counts.has(queue)) fronts?.delete(queue);
   if (counts.size === 0) return [];
 

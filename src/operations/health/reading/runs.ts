@@ -43,7 +43,8 @@ export function runsByName(
     const retriedSinceMs = isTrimmed(task) ? retryingSince(task) : null;
     for (const step of isReported ? steps.slice(start) : []) {
       const outcome = OUTCOMES[step.state];
-      if (outcome === undefined) continue;
+      // A failure needs no attention once its task has succeeded, or another job has taken over.
+      if (outcome === undefined || (outcome === 'failed' && ['SUCCESS', 'RESUMED'].includes(task.state))) continue;
       const seconds = outcome === 'succeeded' ? task.runtime : undefined;
       const { atMs: endMs, worker, exception } = step;
       type.runs.push({ id, outcome, seconds, atMs: endMs, worker, exception, retriedSinceMs });

@@ -160,6 +160,12 @@ describe('a running task', () => {
     ]);
   });
 
+  test.each([[[42]], [[{ done: 3 }]], [[42, 'copying']]])('refuses progress without a total: %j', async (args) => {
+    const { context: task, runtime } = bench(() => 0);
+    await expect(task.progress(...(args as [number, number]))).rejects.toThrow('progress() needs a total');
+    expect(runtime.states).toEqual([]);
+  });
+
   test('sends events under its own id', async () => {
     const { context: task, runtime } = bench(() => 0);
     await task.sendEvent('task-imported', { rows: 5 });

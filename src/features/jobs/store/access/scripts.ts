@@ -251,15 +251,15 @@ export interface ImportedValue {
   readonly items: readonly RedisArgument[];
 }
 
-/** Writes the keys of an imported job. Returns false if any of the keys already exists. */
+/** Writes the keys of an imported job. Returns false if any of its own keys already exists. */
 export const WRITE_VALUES = defineScript({
   file: 'features/jobs/store/lua/job-write-values.lua',
-  call: (keys: readonly string[], values: readonly ImportedValue[]) => ({
-    keys,
-    args: values.flatMap(({ key, kind, expiresAtMs, items }) => [
-      ...[keys.indexOf(key) + 1, kind, expiresAtMs ?? '', items.length],
-      ...items,
-    ]),
+  call: (ownKeys: readonly string[], values: readonly ImportedValue[]) => ({
+    keys: [...ownKeys, ...values.map(({ key }) => key)],
+    args: [
+      ownKeys.length,
+      ...values.flatMap(({ kind, expiresAtMs, items }) => [kind, expiresAtMs ?? '', items.length, ...items]),
+    ],
   }),
   reply: reply.flag,
 });

@@ -1,7 +1,7 @@
 -- Reads the stored data of several jobs.
 --
 -- KEYS   for each job: meta, legacy meta, pause flag, record, and one extra string key
--- ARGV   1 maximum size of the extra string (of a larger one, only the first 64 bytes are read); 0 for no limit
+-- ARGV   1 maximum size of the extra string (a larger one is truncated); 0 for no limit
 --        2 total bytes after which no more jobs are read; 0 for no limit
 --        3... the fields to read from the record
 -- Reply  for each job that was read: { the four strings, and the full length of the extra string if it was truncated },
@@ -14,7 +14,9 @@ for i = 1, #KEYS, 5 do
   local strings
   if type(length) == 'number' and length > max_extra_bytes then
     strings = redis.call('MGET', KEYS[i], KEYS[i + 1], KEYS[i + 2])
-    strings[4], strings[5] = redis.call('GETRANGE', KEYS[i + 4], 0, 63), length
+    local head = redis.call('GETRANGE', KEYS[i + 4], 0, max_extra_bytes - 1)
+    -- A task's value precedes its children. Unless they have begun, the head is useful only for the state.
+    strings[4], strings[5] = string.find(head, 'children', 1, true) and head or string.sub(head, 1, 64), length
   else
     strings = redis.call('MGET', KEYS[i], KEYS[i + 1], KEYS[i + 2], KEYS[i + 4])
   end

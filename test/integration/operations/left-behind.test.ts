@@ -1,0 +1,157 @@
+/** No state outlasts its cause: failures that have been dealt with, and jobs in lists and exports. */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, expect, test } from '@jest/globals';
+import { Celeriac, chain, chord, JobManager } from '../../../src/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
+import { closedGate, type Gate } from '../../support/gate.ts';
+import { startWorker } from '../../support/processes.ts';
+import { until } from '../../support/until.ts';
+
+const module = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'left-behind.mjs');
+const server = useRedis();
+let app: Celeriac;
+let jobs: JobManager;
+
+function clientOf(url: string): { app: Celeriac; jobs: JobManager } {
+  const client = autoClose(new Celeriac('left', { brokerUrl: url, resultBackend: url }));
+  return { app: client, jobs: autoClose(new JobManager(client)) };
+}
+
+beforeAll(async () => {
+  const url = server.freshDb();
+  ({ app, jobs } = clientOf(url));
+  await startWorker({ broker: url }, { app: module, settings: { result_extended: true } });
+});
+
+const runsOf = ({ path }: Gate): number => (existsSync(`${path}.runs`) ? readFileSync(`${path}.runs`).length : 0);
+const failures = async (id: string): Promise<number> => (await app.history.list({ state: 'FAILURE', ids: [id] })).total;
+const fails = (id: string): Promise<void> => until(`${id} to fail`, async () => (await failures(id)) === 1);
+const reaches = (id: string, status: string, manager = jobs): Promise<void> =>
+  until(`job ${id} to be ${status}`, async () => (await manager.findJob(id))?.status === status);
+
+test.each([
+  ['resumeJob', 'resumed'],
+  ['restartJob', 'restarted'],
+] as const)(
+  'after %s, only the latest failure of a job is listed, and none after its success',
+  async (action, reason) => {
+    const gate = closedGate();
+    const first = await jobs.createJob('left.fails-job', { args: [gate.path, ''] });
+    await Promise.all([fails(first), reaches(first, 'failed')]);
+    const second = await jobs[action](first);
+    await Promise.all([fails(second), reaches(second, 'failed')]);
+    expect(await failures(first)).toBe(0);
+    gate.open();
+    await reaches(await jobs[action](second), 'completed');
+    expect(await app.history.failureGroups({ name: 'left.fails-job' })).toEqual([]);
+    expect(await app.history.get(second)).toMatchObject({
+      state: 'RESUMED',
+      reason,
+      traceback: expect.stringContaining('the gate is closed'),
+    });
+    expect((await jobs.getJob(second)).status).toBe('failed');
+  },
+);
+
+test('a requeued dead letter whose success is not stored leaves the failures, and is not rerun', async () => {
+  const gate = closedGate();
+  const first = app.signature('left.dead-letter', { args: [gate.path], taskId: 'letter' });
+  const last = await chain(first, app.signature('tasks.echo')).applyAsync();
+  await until('the dead letter', async () => (await app.deadLetters.get('letter')) !== null);
+  gate.open();
+  const requeued = await Promise.all([app.deadLetters.requeue(['letter']), app.deadLetters.requeue('all')]);
+  expect(requeued.flat()).toHaveLength(1);
+  expect(await last.get({ timeout: 30 })).toBe('done');
+  expect([await failures('letter'), await app.asyncResult('letter').state()]).toEqual([0, 'PENDING']);
+  await expect(app.history.rerun('letter')).rejects.toThrow('no failure of it is stored');
+  expect(runsOf(gate)).toBe(2);
+});
+
+test('a failed task that ignores its result and has reported progress is rerun once', async () => {
+  const gate = closedGate();
+  const result = await app.sendTask('left.ignores', { args: [gate.path] });
+  await fails(result.id);
+  expect(await result.state()).toBe('PROGRESS');
+  gate.open();
+  await until('the rerun to be accepted', async () => (await app.history.rerunAll([result.id])).sent.length === 1);
+  await until('the second run', () => runsOf(gate) === 2);
+  await expect(app.history.rerun(result.id)).rejects.toThrow('its state is PROGRESS');
+});
+
+test('such a task is not rerun while another call with its id runs', async () => {
+  const [gate, held] = [closedGate(), closedGate()];
+  const { id } = await app.sendTask('left.ignores', { args: [gate.path] });
+  await fails(id);
+  gate.open();
+  await app.sendTask('left.ignores', { args: [gate.path, held.path], taskId: id });
+  await until('the second run', () => runsOf(gate) === 2);
+  await expect(app.history.rerun(id)).rejects.toThrow('its state is PROGRESS');
+  held.open();
+});
+
+test('a job that has sent many tasks has its progress and its result in lists', async () => {
+  const gate = closedGate();
+  const id = await jobs.createJob('left.sends', { args: [1500, gate.path] });
+  const listed = async () => (await jobs.listJobs({ taskName: 'left.sends' })).jobs;
+  await until('the progress', async () => (await jobs.getJob(id)).progress !== null);
+  expect(await listed()).toMatchObject([{ progress: { current: 1500 }, isResultOmitted: false }]);
+  gate.open();
+  await reaches(id, 'completed');
+  expect(await listed()).toMatchObject([{ result: 'sent', isResultOmitted: false }]);
+});
+
+test('a chord and a parent end on the Redis to which their paused jobs were exported', async () => {
+  const gate = closedGate();
+  const parts = [
+    app.signature('tasks.echo', { args: ['plain'], taskId: 'plain-part' }),
+    ...['part-1', 'part-2'].map((taskId) => app.signature('left.job', { args: [gate.path], taskId })),
+  ];
+  const body = await chord(parts, app.signature('tasks.echo')).applyAsync();
+  const parent = await jobs.createJob('left.parent', { args: ['children'] });
+  await until('the parent to wait', async () => (await jobs.getJob(parent)).waiting != null);
+  const child = (await jobs.getJob(parent)).waiting?.steps[0]?.taskId ?? '';
+  const ids = ['part-1', 'part-2', parent];
+  for (const id of ids) {
+    await reaches(id, 'running');
+    await jobs.pauseJob(id);
+    await until(`${id} to stop`, async () => (await app.asyncResult(id).state()) === 'PAUSED');
+  }
+  await app.control.addConsumer('children');
+  await app.asyncResult(child).get({ timeout: 30 });
+  await until('the part to be counted', async () => (await app.why(body.id)).summary.includes('1 of 3 parts'));
+
+  const url = server.freshDb();
+  const target = clientOf(url);
+  const archive = await target.jobs.archive();
+  for await (const line of (await jobs.archive()).lines())
+    expect([await archive.add(line), await archive.add(line)]).toEqual([true, false]);
+  gate.open();
+  await startWorker({ broker: url }, { app: module });
+  for (const id of ids) await target.jobs.resumeJob(id);
+  expect(await target.app.asyncResult(body.id).get({ timeout: 30 })).toEqual(['plain', 'done', 'done']);
+  expect(await target.app.asyncResult(parent).get({ timeout: 30 })).toBe('from the child');
+});
+
+test('a task that is not due counts as scheduled in a paused queue, and survives a purge', async () => {
+  await app.control.addConsumer('mail', { reply: true, limit: 1, timeout: 10 });
+  await app.control.pauseQueue('mail');
+  const send = (options = {}) => app.sendTask('tasks.echo', { args: [1], queue: 'mail', ...options });
+  const later = await send({ countdown: 86_400 });
+  await Promise.all(Array.from({ length: 600 }, () => send()));
+  const urgent = await send({ countdown: 86_400, priority: 9 });
+  await send({ eta: new Date(0) });
+  const counts = async () => (await app.control.listQueues()).find(({ name }) => name === 'mail');
+  const listed = async (state: 'scheduled' | 'due') => (await app.control.listWaiting({ queue: 'mail', state })).tasks;
+  expect(await counts()).toMatchObject({ queued: 601, scheduled: 2 });
+  expect((await listed('scheduled')).map(({ id }) => id)).toEqual([later.id, urgent.id]);
+  expect(await app.why(later.id)).toMatchObject({ place: 'scheduled', waitsFor: { kind: 'time' } });
+
+  expect(await app.control.purge({ queues: ['mail'] })).toBe(601);
+  expect([await counts(), await listed('due')]).toMatchObject([{ queued: 0, scheduled: 2, oldest: null }, []]);
+  await app.control.resumeQueue('mail');
+  await until(
+    'both to be parked',
+    async () => (await listed('scheduled')).filter(({ canStart }) => canStart).length === 2,
+  );
+});
