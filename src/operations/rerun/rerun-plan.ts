@@ -16,7 +16,7 @@ import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { CANVAS_AT } from '../../protocol/canvas-time.ts';
 import { SENT_AT } from '../../protocol/sent-at.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
-import { FAILURE, PENDING, READY_STATES, RETRY } from '../../protocol/states.ts';
+import { FAILURE, PENDING, READY_STATES, RETRY, STARTED } from '../../protocol/states.ts';
 import { readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
 import { readTaskPayload, verbatimArguments } from '../../protocol/forwarding.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
@@ -125,16 +125,18 @@ export async function planRerun(ports: RerunPorts, taskId: string, changes: Chan
     }
   }
 
-  const lost = await lostRun(ports, taskId, !mayHaveFailed);
-  if (lost === null && !mayHaveFailed) refuseState(taskId, state);
-  if (lost?.kind === 'failed' && !mayHaveFailed) {
-    // A task that ignores its result keeps the last state that it has reported, such as PROGRESS.
+  // A task that ignores its result keeps the last state that its handler has reported, such as PROGRESS.
+  const isOwnState = !mayHaveFailed && state !== STARTED && state !== RETRY;
+  const lost = await lostRun(ports, taskId, isOwnState);
+  if (lost?.kind === 'failed' && isOwnState) {
     await refuseJob(ports, taskId);
     const message = (await keptMessage()) ?? refuse(taskId, 'it ignores its result, and its message was not kept');
     return { ...(await fromMessage(ports, taskId, message, changes)), staleState: state };
   }
-  if (lost === null || lost.kind === 'failed')
+  if (lost === null || lost.kind === 'failed') {
+    if (!mayHaveFailed) refuseState(taskId, state);
     refuse(taskId, (await whyDiscarded(ports, taskId, stored)) ?? 'no failure of it is stored');
+  }
   if (lost.kind === 'held') {
     rejectOtherScope(ports.config, taskId, lost.headers, changes.scope);
     if (isChanged(changes)) refuse(taskId, 'its arguments cannot be changed, since its message is requeued as it is');
@@ -155,10 +157,10 @@ export async function planRerun(ports: RerunPorts, taskId: string, changes: Chan
   return { ...plan, staleState: state, notes, endLostRun: () => failLostPart(ports, taskId, chord) };
 }
 
-async function lostRun(ports: RerunPorts, taskId: string, seemsToRun: boolean): Promise<LostRun | null> {
+async function lostRun(ports: RerunPorts, taskId: string, isOwnState: boolean): Promise<LostRun | null> {
   // Asking the workers takes seconds, which a bulk rerun must not spend on each task that is known to have ended.
   const { state = '' } = (await ports.recorded(taskId)) ?? {};
-  if (READY_STATES.has(state) && !(seemsToRun && state === FAILURE)) return null;
+  if (READY_STATES.has(state) && !(isOwnState && state === FAILURE)) return null;
   return lostRunOf(ports, taskId);
 }
 

@@ -6,6 +6,7 @@ import {
   fail,
   isAttended,
   isInWorker,
+  isScheduledInList,
   isServed,
   isWaiting,
   kindOf,
@@ -189,7 +190,9 @@ function purge(model: Model): void {
   for (const call of model.calls) {
     if (call.lingers !== false) call.lingers = 'purged';
     if (call.place !== 'queued' && call.place !== 'limited') continue;
-    leave(model, call, 'gone');
+    if (isScheduledInList(model, call)) continue;
+    if (kindOf(model, call).isJob && call.runs > 0) end(model, call, { state: 'FAILURE' });
+    else leave(model, call, 'gone');
     if (call.body === 'PENDING') call.body = 'FAILURE';
   }
 }

@@ -7,8 +7,10 @@ import {
   isAttended,
   isFair,
   isInWorker,
+  isScheduledInList,
   isServed,
   isThrottled,
+  kindOf,
   siblings,
   type Call,
   type Model,
@@ -71,9 +73,9 @@ function placesOf(model: Model, call: Call): string[] {
   // A call that was woken is due, and no longer waits for the key, even if no worker takes it.
   if (call.place === 'parked' && call.waitsForKey)
     return isAttended(model, call) ? ['limited'] : ['limited', 'scheduled'];
-  if (call.place === 'parked') return ['scheduled'];
-  // A purged call that was requeued still has the state of its first failure.
-  if (call.place === 'gone') return call.runs > 0 ? ['unknown', 'ended'] : ['unknown'];
+  if (call.place === 'parked' || isScheduledInList(model, call)) return ['scheduled'];
+  // A purged job is cancelled if its sender or a worker has registered it. A lost job fails.
+  if (call.place === 'gone') return call.runs > 0 || kindOf(model, call).isJob ? ['unknown', 'ended'] : ['unknown'];
   return [call.place];
 }
 

@@ -224,6 +224,11 @@ export function move(call: Call, place: Call['place']): void {
   Object.assign(call, { place, worker: null, hasToken: false, passedBy: null });
 }
 
+/** No worker takes a message out of a paused queue's list to park it. */
+export function isScheduledInList(model: Model, call: Call): boolean {
+  return call.place === 'queued' && call.isForLater && model.paused.includes(call.queue);
+}
+
 /** Moves the call, and releases its unique key and its permit. */
 export function leave(model: Model, call: Call, place: Call['place']): void {
   move(call, place);

@@ -155,3 +155,41 @@ test('a task that is not due counts as scheduled in a paused queue, and survives
     async () => (await listed('scheduled')).filter(({ canStart }) => canStart).length === 2,
   );
 });
+
+test('a purge cancels the jobs that have not begun, and fails the others so that they can be resumed', async () => {
+  const url = server.freshDb();
+  const { app: client, jobs: manager } = clientOf(url);
+  const gate = closedGate();
+  const create = (): Promise<string> => manager.createJob('left.job', { args: [gate.path] });
+  const worker = await startWorker({ broker: url }, { app: module });
+  const [begun, paused, copied] = [await create(), await create(), await create()];
+  await until('the jobs to begin', () => gate.hasBegun() && readFileSync(`${gate.path}.begun`).length === 3);
+  for (const id of [paused, copied]) {
+    await manager.pauseJob(id);
+    await reaches(id, 'paused', manager);
+  }
+  await worker.kill('SIGQUIT');
+  await worker.ended;
+  const [successor, queued, held] = [await manager.resumeJob(paused), await create(), await create()];
+  await manager.pauseJob(held);
+  await client.sendTask('left.job', { args: [gate.path], taskId: copied });
+
+  expect(await client.control.purge()).toBe(5);
+  const statuses = [begun, successor, queued, held, copied].map(async (id) => (await manager.getJob(id)).status);
+  expect(await Promise.all(statuses)).toEqual(['failed', 'failed', 'cancelled', 'cancelled', 'paused']);
+  expect(await client.why(queued)).toMatchObject({ taskState: 'REVOKED', reason: 'purged' });
+  await expect(manager.pauseJob(queued)).rejects.toThrow('is cancelled');
+  gate.open();
+  await startWorker({ broker: url }, { app: module });
+  for (const id of [begun, successor, copied]) await reaches(await manager.resumeJob(id), 'completed', manager);
+  expect(readFileSync(`${gate.path}.begun`)).toHaveLength(3);
+});
+
+test('a purge finds a job without a mark behind more messages than it would read', async () => {
+  const { app: client, jobs: manager } = clientOf(server.freshDb());
+  const { id } = await client.task('left.unmarked', { job: true }, () => 0).delay();
+  const large = 'x'.repeat(1_000_000);
+  for (let count = 0; count < 16; count += 1) await client.sendTask('tasks.echo', { args: [large] });
+  expect(await client.control.purge()).toBe(17);
+  expect((await manager.getJob(id)).status).toBe('cancelled');
+});
