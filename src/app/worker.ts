@@ -2,6 +2,7 @@
 import { Admission } from '../features/admission/worker/admission.ts';
 import { sharedLimitCommands } from '../features/admission/worker/commands.ts';
 import { planMapSlice } from '../features/admission/worker/map-gate.ts';
+import { PythonLocks } from '../features/admission/worker/python-locks.ts';
 import { FailureHistory } from '../features/history/worker/failure-history.ts';
 import { Jobs } from '../features/jobs/worker/jobs.ts';
 import type { Composition, Parts } from '../worker/parts.ts';
@@ -21,8 +22,9 @@ export class Worker extends CoreWorker {
 
 export function composeWorker(parts: Parts): Composition {
   const { coreGates: core, revoked, lostRuns, recordedRuns, memory, queueSlots } = parts;
-  const jobs = new Jobs(parts);
-  const admission = new Admission(parts, jobs);
+  const pythonLocks = new PythonLocks(parts.app);
+  const jobs = new Jobs(parts, pythonLocks);
+  const admission = new Admission(parts, jobs, pythonLocks);
   const [freed, history, batches] = [new FreedMemory(parts), new FailureHistory(parts), batchWarnings(parts)];
   return {
     // Their hooks are called in this order.
@@ -66,7 +68,7 @@ export function composeWorker(parts: Parts): Composition {
       (request) => core.checkCrashLimit(request),
       (request) => !admission.isLimited(request) || planMapSlice(request, parts),
       (request) => admission.unique?.begin(request) ?? true,
-      (request) => admission.pythonLocks.starting(request),
+      (request) => pythonLocks.starting(request),
       // A revoke or the expiry may have come while the gates above waited for Redis.
       (request) => core.checkBeforeStart(request),
     ],

@@ -44,7 +44,19 @@ export interface StoredMetas {
   readonly key: (taskId: string) => string;
   /** Decodes a stored value as `fetch` does. Pass null if the key does not exist. Rejects with DecodeError. */
   readonly read: (taskId: string, payload: Buffer | null) => Promise<TaskMeta>;
+  readonly writer: () => StateWriter;
 }
+
+/** The parts of `store`, for a script that writes a task's state together with keys of its own. */
+export interface StateWriter {
+  /** The connection for that script. It waits for replicas. */
+  readonly redis: RedisPort;
+  /** Resolves once this process has no pending write of the task's state, which would overwrite the script's. */
+  readonly flushed: (taskId: string) => Promise<void>;
+  readonly encode: (record: ResultRecord) => { readonly value: string | Buffer; readonly expiresSeconds: number };
+}
+
+export const NO_METAS: StoredMetas = { key: noMeta, read: noMeta, writer: noMeta };
 
 export interface Backend {
   /** `host:port/db` for display and logs, or `disabled` if there is no backend. */
@@ -109,7 +121,7 @@ export class DisabledBackend implements Backend {
   readonly chords = new NoChords();
   readonly redis = null;
   readonly groups = new NoGroups();
-  readonly metas = { key: noMeta, read: noMeta };
+  readonly metas = NO_METAS;
 
   async store(): Promise<void> {
     // Results are discarded when there is no backend.

@@ -3,9 +3,11 @@
  * worker died.
  */
 import type { Backend } from '../backend/backend.ts';
+import { brokerSettings } from '../broker/base/settings.ts';
 import { followCancelled } from '../canvas/follow-ups/cancelled.ts';
 import { FEATURES, type Celeriac } from '../app/app.ts';
 import { localRuntime } from '../client/local-runtime.ts';
+import { PythonLockServers } from '../features/admission/unique/python-lock-servers.ts';
 import {
   CANCELLED,
   closeJob,
@@ -14,7 +16,7 @@ import {
   type IdleJobOutcome,
   type IdleJobPorts,
 } from '../features/jobs/store/lifecycle/ending.ts';
-import { markIdleCancel } from '../features/jobs/store/lifecycle/idle-cancels.ts';
+import { beginIdleCancel } from '../features/jobs/store/lifecycle/idle-cancels.ts';
 import type { JobStatus } from '../features/jobs/store/format/status.ts';
 import { nowIso, type JobStore } from '../features/jobs/store/access/store.ts';
 import { PythonError, toWireException } from '../protocol/exceptions.ts';
@@ -30,14 +32,31 @@ export interface JobFinalizerPorts {
 
 export class JobFinalizer {
   readonly #ports: JobFinalizerPorts;
+  #lockServers: PythonLockServers | undefined;
 
   constructor(ports: JobFinalizerPorts) {
     this.#ports = ports;
   }
 
+  /** Revokes a cancelled job that has a message. The worker that runs or receives it ends the job. */
+  async terminate(id: string): Promise<void> {
+    const { app, store } = this.#ports;
+    await app.control.revoke(id, { terminate: true });
+    // Last, because a run that saw the revoke of its child first would go on. `closeJob` does this too.
+    await store.revokeChildren(id);
+  }
+
+  /** Like `terminate`, but only if the process that has cancelled the job has not got that far. */
+  async ensureTerminated(id: string): Promise<void> {
+    const { broker, config } = this.#ports.app;
+    const { revoked } = brokerSettings(config, 'write').keys;
+    if ((await broker.command('ZSCORE', revoked, id)) === null) await this.terminate(id);
+  }
+
+  /** Ends a cancelled job that has no message. */
   async cancelStopped(id: string): Promise<void> {
     const { app, store } = this.#ports;
-    await markIdleCancel(store, id);
+    await beginIdleCancel(store, id, (lock) => (this.#lockServers ??= new PythonLockServers(app)).release(lock));
     await this.#finalize(id, CANCELLED);
     await app.control.revoke(id).catch((error: unknown) => {
       app.logger.warn(`Job ${id} is cancelled, but no worker could be asked to send taskRevoked`, { error });

@@ -6,7 +6,6 @@ import type { Celeriac } from '../app/app.ts';
 import { SEND_MARK, type SendMark } from '../broker/routing/send-marks.ts';
 import { appParts } from '../client/app.ts';
 import type { JobMeta } from '../features/jobs/store/format/meta.ts';
-import { continuedJobs, ownerOf } from '../features/jobs/store/resumes/resume-links.ts';
 import { parseTimestamp, type JobStore } from '../features/jobs/store/access/store.ts';
 import { setTimeout } from '../util/async/timers.ts';
 import { sendAgain } from '../features/jobs/store/resumes/send-again.ts';
@@ -39,7 +38,11 @@ export class JobSender {
     // Every process derives the same mark, because the creator may only be waiting for its reply while another sends.
     const createdMs = parseTimestamp(meta.created_at) ?? 0;
     const mark = { name: `${id}:${createdMs}`, number: 1 };
-    const sending = send(mark).then(async () => {
+    const { restarted_from: oldId } = meta;
+    // A restart calls its children anew.
+    const prepared = typeof oldId === 'string' ? this.#store.revokeChildren(oldId) : Promise.resolve();
+    const sending = prepared.then(async () => {
+      await send(mark);
       try {
         await this.#store.setRecord(id, { isSent: true });
       } catch (error) {
@@ -68,8 +71,7 @@ export class JobSender {
   async ensureSent(id: string): Promise<void> {
     const store = this.#store;
     await this.#sending.get(id)?.catch(() => undefined);
-    const stored = await store.readOne(id);
-    const { record, meta } = stored;
+    const { record, meta } = await store.readOne(id);
     const createdMs = parseTimestamp(meta?.created_at);
     const isLate = this.#failed.has(id) || (createdMs !== null && Date.now() - createdMs > SENDING_MS);
     if (!isLate || record === null || record.isSent || record.startedAt !== null || record.shelvedAt !== null) return;
@@ -78,7 +80,5 @@ export class JobSender {
     if (message === null) return;
     const eta = record.etaMs === null ? null : new Date(record.etaMs);
     await this.send(id, meta, (mark) => sendAgain(this.#app, id, withSendMark(message, mark), { eta }));
-    const [resumed] = await continuedJobs(store, id, message.headers, ownerOf(stored));
-    if (resumed !== undefined) await store.setRecord(resumed, { isResumeSent: true });
   }
 }

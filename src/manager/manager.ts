@@ -3,8 +3,8 @@
  * jobs, but Python applications often build their own job managers on it. This class uses the same Redis keys as those
  * (src/features/jobs/store/format/keys.ts), so both can manage the same jobs at the same time.
  *
- * Each operation orders its steps so that a crash after any step is safe. A job is stored before its message is sent.
- * Resuming a job creates a new job, whose id is stored on the old job before the new one is sent.
+ * Each operation is decided by one write to Redis, and its messages are sent afterwards. If the process dies in between,
+ * a running manager sends them (unfinished.ts).
  */
 // oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { randomUUID } from 'node:crypto';
@@ -16,32 +16,29 @@ import type { ApplyOptions, Task } from '../client/task.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { InputError, JobConflictError, JobNotFoundError } from '../errors.ts';
 import { readCheckpoint, savedAtOf } from '../features/jobs/store/format/checkpoint-format.ts';
-import { lastSuccessor } from '../features/jobs/store/resumes/current-job.ts';
-import { CANCELLED, closeJob } from '../features/jobs/store/lifecycle/ending.ts';
 import { jobsRedis } from '../features/jobs/store/access/jobs-redis.ts';
 import { failureEraser } from '../features/history/forget-failure.ts';
 import { forgetJob } from '../features/jobs/store/lifecycle/forget.ts';
-import { FINAL_STATUSES, PAUSED, readStatus } from '../features/jobs/store/format/status.ts';
+import { FINAL_STATUSES } from '../features/jobs/store/format/status.ts';
 import { canvasWarnings } from '../features/jobs/store/resumes/succession.ts';
-import { nowIso, type JobStore, type StoredJob } from '../features/jobs/store/access/store.ts';
+import type { JobStore, StoredJob } from '../features/jobs/store/access/store.ts';
 import { serveUnattended } from '../features/jobs/upkeep/unattended.ts';
 import { Upkeep } from '../features/jobs/upkeep/upkeep.ts';
 import { loadsAsText } from '../protocol/serializers/json.ts';
-import { REVOKED } from '../protocol/states.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { JobArchive } from './archive.ts';
 import { createJob, type CreateJobOptions } from './creation.ts';
 import { JobFinalizer } from './endings.ts';
 import { jobEvents } from './events.ts';
 import { JobSender } from './job-sender.ts';
-import { isHalfCancelled, isJobId, type Job } from './job.ts';
+import { isJobId, type Job } from './job.ts';
 import { JobList, QUERY_FIELDS, type JobPage, type JobQuery } from './list.ts';
 import { Members } from '../features/jobs/store/access/members.ts';
 import { outlastingOutage, unlessUnreachable } from './outages.ts';
-import { indexJobs } from './python-resumes.ts';
 import { JobReader, type FollowedJob } from './reader.ts';
 import { Repair } from './repair.ts';
 import { conflict, Resumption } from './resumption.ts';
+import { Stopping } from './stopping.ts';
 import { checkFilter } from '../util/values/filter.ts';
 import { refuseUnsent } from './unsent.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
@@ -49,7 +46,6 @@ import { sleep } from '../util/async/sleep.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
 import { errorMessage } from '../util/values/error-message.ts';
 import { sendValue, type SentValue } from '../features/jobs/store/lifecycle/job-values.ts';
-import { wakeJob } from '../features/jobs/store/format/job-waiting.ts';
 import { snapshot } from '../protocol/snapshot.ts';
 import { asText } from '../protocol/values/as-text.ts';
 import { requireJobStore, suspendedMessagesOf } from '../features/jobs/store/access/open-store.ts';
@@ -100,9 +96,9 @@ interface Components {
   readonly reader: JobReader;
   readonly list: JobList;
   readonly repair: Repair;
-  readonly finalizer: JobFinalizer;
   readonly sender: JobSender;
   readonly resumption: Resumption;
+  readonly stopping: Stopping;
   readonly archive: JobArchive;
 }
 
@@ -186,30 +182,7 @@ export class JobManager {
    * @throws JobConflictError if the job has finished.
    */
   async pauseJob(id: string): Promise<Job> {
-    return this.#act('pause', id, () => this.#pause(id));
-  }
-
-  async #pause(id: string): Promise<Job> {
-    const { store } = await this.#open();
-    const job = await this.#getInChange(id);
-    if (isFinishedOrResumed(job)) return this.#pauseSuccessor(job);
-    await store.setPause(id, job.taskName ?? '');
-    // A worker shelves a suspended job only when its message comes back.
-    await wakeJob(suspendedMessagesOf(this.app), (await store.readOne(id)).record?.waiting);
-    // The job may have finished or been resumed between the check above and setting the pause flag. Read it again, and
-    // in that case remove the flag.
-    const after = await this.#reindex(id);
-    if (!isFinishedOrResumed(after)) return after;
-    await store.delete(store.keys.pause(id));
-    return this.#pauseSuccessor(after);
-  }
-
-  async #pauseSuccessor(job: Job): Promise<Job> {
-    const { store } = await this.#open();
-    const { last } = await lastSuccessor(store, await store.readOne(job.jobId));
-    const next = last.id === job.jobId ? null : await this.#findInChange(last.id);
-    if (next === null || isFinishedOrResumed(next)) throw conflict(job, 'paused');
-    return this.#pause(next.jobId);
+    return this.#act('pause', id, async () => (await this.#open()).stopping.pause(id));
   }
 
   /**
@@ -259,61 +232,7 @@ export class JobManager {
    * @throws JobNotFoundError if the job does not exist.
    */
   async cancelJob(id: string): Promise<Job> {
-    return this.#act('cancel', id, () => this.#cancel(id));
-  }
-
-  async #cancel(id: string): Promise<Job> {
-    const { store, backend, finalizer } = await this.#open();
-    const job = await this.#getInChange(id);
-    if (FINAL_STATUSES.has(job.status) && !isCancelIncomplete(job, await store.readOne(id))) {
-      if (job.status === 'cancelled') await store.cancelIfExpired(id);
-      // A revoke without `terminate` may be a pause, so it has left the children running.
-      if (job.status === 'cancelled' && job.resumedAs === null) await store.revokeChildren(id);
-      return job.status === 'failed' ? this.#cancelFailed(job) : job;
-    }
-    await store.cancel(id);
-    // Read the job again now that it is marked as canceled in Redis. That mark blocks any further pause or resume, so
-    // unlike the first read, this one cannot be outdated by either while the code below acts on it.
-    const { record } = await store.readOne(id);
-    const now = await this.#getInChange(id);
-    if (now.status === 'completed' || now.status === 'failed') {
-      // The job completed or failed just before `store.cancel`, which may have overwritten its stored status with
-      // `cancelled`. Restore the real status, then start over to handle it as a finished job.
-      const { status, startedAt, completedAt } = now;
-      await closeJob(store, id, { status, startedAt, completedAt: completedAt ?? nowIso() });
-      return this.#cancel(id);
-    }
-    const next = record?.resumedAs ?? null;
-    if (next !== null && (await this.#findInChange(next)) !== null) {
-      await this.#cancel(next);
-      return this.#getInChange(id);
-    }
-    // Resuming a job first stores the id of the new job that will continue it (`next`), and then creates that job. A
-    // concurrent resume is between these two steps. Mark the new id as canceled in advance, so that the new job never
-    // runs.
-    if (next !== null) await store.cancel(next);
-    const isStopped = record?.shelvedAt != null || job.state === PAUSED || job.isLostStopping;
-    if (next !== null || isStopped) await finalizer.cancelStopped(id);
-    else {
-      // The job is running or its message is still queued, so revoke its task. The worker that runs it, or that later
-      // receives the message, completes the cancellation.
-      await backend.store({ taskId: id, state: REVOKED, result: CANCELLED.exception, traceback: null, children: null });
-      await this.app.control.revoke(id, { terminate: true });
-      // Last, because a run that saw the revoke of its child first would go on. `closeJob` does this too.
-      await store.revokeChildren(id);
-    }
-    return this.#reindex(id);
-  }
-
-  async #cancelFailed(job: Job): Promise<Job> {
-    const { store } = await this.#open();
-    const { jobId: id } = job;
-    const { last } = await lastSuccessor(store, await store.readOne(id));
-    if (last.id === id) return job;
-    if ((await this.#findInChange(last.id)) !== null) return this.#cancel(last.id);
-    // A successor has its progress before it exists, and the mark keeps it from starting. Without any, it has expired.
-    if (await store.hasProgress(last.id)) await store.cancel(last.id).then(() => store.revokeChildren(last.id));
-    return job;
+    return this.#act('cancel', id, async () => (await this.#open()).stopping.cancel(id));
   }
 
   /**
@@ -469,10 +388,6 @@ export class JobManager {
     return outlastingOutage(() => this.getJob(id));
   }
 
-  #findInChange(id: string): Promise<Job | null> {
-    return outlastingOutage(() => this.findJob(id));
-  }
-
   #open(): Promise<Components> {
     this.#components ??= this.#openNow().catch((error: unknown) => {
       this.#components = undefined;
@@ -512,45 +427,16 @@ export class JobManager {
       finishResume: (id) => resumption.finish(id),
     });
     const list = new JobList({ store, reader, repair });
-    const resumption = new Resumption({
-      app,
-      store,
-      backend,
-      sender,
-      getJob: (id) => this.#getInChange(id),
-      find: (id) => this.#findInChange(id),
-      reindex: (id) => this.#reindex(id),
-    });
+    const find = (id: string): Promise<Job | null> => outlastingOutage(() => this.findJob(id));
+    const resumption = new Resumption({ app, store, backend, reader, sender, find });
+    const stopping = new Stopping({ app, store, reader, finalizer, getJob: (id) => this.#getInChange(id) });
     const archive = new JobArchive({ store, backend, reader, repair });
-    return { backend, store, reader, list, repair, finalizer, sender, resumption, archive };
-  }
-
-  /** Reads the job, updates its entry in the job index, and returns it. */
-  async #reindex(id: string): Promise<Job> {
-    const components = await this.#open();
-    const job = await this.#getInChange(id);
-    await indexJobs(components, [job]);
-    return job;
+    return { backend, store, reader, list, repair, sender, resumption, stopping, archive };
   }
 }
 
 function isClosing({ record }: StoredJob): boolean {
   return record !== null && record.instance !== null && !record.hasEnded;
-}
-
-/**
- * True if a cancellation was started but not completed, for example because the manager crashed before notifying the
- * worker.
- */
-function isCancelIncomplete(job: Job, stored: StoredJob): boolean {
-  const { status, completed_at: endedAt } = stored.meta ?? {};
-  const isRecorded = readStatus(status) !== 'cancelled' || endedAt != null;
-  return job.status === 'cancelled' && (isHalfCancelled(job, stored) || !isRecorded);
-}
-
-/** True if the job has finished or was resumed as a new job. */
-function isFinishedOrResumed({ status }: Job): boolean {
-  return FINAL_STATUSES.has(status) || status === 'resumed';
 }
 
 function readLine(text: string): JobLogLine {

@@ -66,7 +66,7 @@ export class PolledBackend implements Backend {
   readonly chords: Chords;
   readonly groups: Groups;
   readonly redis = null;
-  readonly metas: StoredMetas = { key: notInRedis, read: notInRedis };
+  readonly metas: StoredMetas = { key: notInRedis, read: notInRedis, writer: notInRedis };
   readonly #results: ResultStore;
   readonly #brokerStorage: BrokerStorage;
   readonly #cache: MetaCache;

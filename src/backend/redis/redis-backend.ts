@@ -116,6 +116,11 @@ export class RedisBackend implements Backend {
     this.metas = {
       key: (taskId) => keys.task(taskId),
       read: (taskId, payload) => this.#decode(taskId, payload),
+      writer: () => ({
+        redis: resultWrites,
+        flushed: (taskId) => this.#writer.flushed(keys.task(taskId)),
+        encode: (record) => ({ value: codec.encode(record), expiresSeconds: this.#lifetimeOf(record.state) }),
+      }),
     };
     this.#reader = new Chunker({
       maxItems: CHUNK,

@@ -76,8 +76,8 @@ interface PendingWrite extends Write {
   /** SHA1 of the stored value, once it has been decoded and found safe to overwrite. Empty until then. */
   seenSha1: string;
   isSettled: boolean;
-  readonly resolve: () => void;
-  readonly reject: (error: Error) => void;
+  resolve: () => void;
+  reject: (error: Error) => void;
 }
 
 interface Attempt {
@@ -171,6 +171,17 @@ export class ResultWriter {
       this.#pendingBytes += write.value.length;
       this.#pumping ??= this.#pump();
     });
+  }
+
+  /** Resolves once the writes of this key that are pending now have settled. */
+  async flushed(key: string): Promise<void> {
+    const last = [...this.#sending, ...this.#queue].findLast((waiting) => waiting.key === key && !waiting.isSettled);
+    if (last === undefined) return;
+    const { resolve, reject } = last;
+    await new Promise<void>((onStored, onRejected) => {
+      last.resolve = onStored;
+      last.reject = onRejected;
+    }).then(resolve, reject);
   }
 
   /**

@@ -11,7 +11,7 @@ import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
-import { SHELVE } from '../../../src/features/jobs/store/access/scripts.ts';
+import { SHELVE } from '../../../src/features/jobs/store/access/action-scripts.ts';
 import { END } from '../../../src/features/jobs/store/access/transition-scripts.ts';
 
 const redis = useRedis();

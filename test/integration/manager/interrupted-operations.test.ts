@@ -8,10 +8,13 @@ import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { Backend } from '../../../src/backend/backend.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { closeJob } from '../../../src/features/jobs/store/lifecycle/ending.ts';
+import { CANCEL, RESUME } from '../../../src/features/jobs/store/access/action-scripts.ts';
 import type { JobStore } from '../../../src/features/jobs/store/access/store.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
+import { nameSuccessorOnly, shelve } from '../../support/job-writes.ts';
+import { calls, Proxy, pushes } from '../../support/proxy.ts';
 import { until } from '../../support/until.ts';
 
 const DAY = 86_400;
@@ -43,10 +46,7 @@ const ttl = async (key: string): Promise<number> => Number(await port.command('T
 /** Creates a job in the state in which a worker leaves it after a pause. */
 async function pausedJob(progress: unknown): Promise<string> {
   const id = await manager.createJob('t.add', { args: [1, 2] });
-  const message = await store.message(id);
-  if (message === null) throw new Error('no message is kept');
-  await store.shelve(id, message, progress);
-  await backend.store({ taskId: id, state: 'PAUSED', result: null, traceback: null, groupId: null, parentId: null });
+  await shelve(store, id, progress);
   return id;
 }
 
@@ -54,16 +54,16 @@ test.each([
   ['resumed', true, { last: 3 }],
   ['restarted', false, undefined],
 ] as const)(
-  'the manager creates the new job if the client that %s a job died before creating it',
+  'the manager creates the new job if the client of 1.4.6 that %s a job died before creating it',
   async (verb, takesProgress, progress) => {
     const [id, next] = [await pausedJob({ last: 3 }), randomUUID()];
-    await store.nameSuccessor(id, { id: next, seenInstance: null, takesProgress, isSent: false });
+    await nameSuccessorOnly(store, id, next, takesProgress);
     expect(await manager.getJob(id)).toMatchObject({ status: 'resumed', resumedAs: next });
     await manager.start();
     await until('the new job to be there', async () => (await manager.findJob(next)) !== null);
     const { metadata, originalJobId } = await manager.getJob(next);
     expect([originalJobId, metadata[verb === 'resumed' ? 'resumed_from' : 'restarted_from']]).toEqual([id, id]);
-    await until('its message to be sent', async () => (await manager.getJob(id)).isResumeSent);
+    await until('its message to be sent', async () => (await manager.getJob(next)).isSent);
     expect((await store.message(next))?.kwargs['resume_from']).toEqual(progress);
     expect(await port.command('EXISTS', store.keys.checkpoint(next))).toBe(takesProgress ? 1 : 0);
   },
@@ -71,7 +71,7 @@ test.each([
 
 test('repeating an interrupted restart returns the job id that was already reserved', async () => {
   const [id, next] = [await pausedJob({ last: 3 }), randomUUID()];
-  await store.nameSuccessor(id, { id: next, seenInstance: null, takesProgress: true, isSent: false });
+  await nameSuccessorOnly(store, id, next, true);
   expect(await manager.restartJob(id)).toBe(next);
   expect(await port.command('EXISTS', store.keys.checkpoint(next))).toBe(0);
   await expect(manager.restartJob(id)).rejects.toMatchObject({ code: 'CELERIAC_JOB_CONFLICT' });
@@ -124,14 +124,12 @@ test("the manager copies a resumed job's outcome to the original job if the work
 test('a waiting job runs if it is resumed just before a worker acts on its pause', async () => {
   const id = await manager.createJob('py.slow');
   await manager.pauseJob(id);
-  const message = await store.message(id);
-  if (message === null) throw new Error('no message is kept');
   expect(await manager.resumeJob(id)).toBe(id);
   expect(await manager.resumeJob(id)).toBe(id);
-  expect(await store.shelve(id, message, null)).toBe('runs on');
+  expect(await shelve(store, id)).toBe('runs on');
   expect(await manager.getJob(id)).toMatchObject({ status: 'pending' });
   await manager.pauseJob(id);
-  expect(await store.shelve(id, message, null)).toBe('shelved');
+  expect(await shelve(store, id)).toBe('shelved');
 });
 
 test("a resumed job that is paused before it starts keeps the original job's checkpoint", async () => {
@@ -141,15 +139,13 @@ test("a resumed job that is paused before it starts keeps the original job's che
   const next = await manager.createJob('t.add', { args: [1, 2], queue: 'nobody' });
   await manager.pauseJob(next);
   expect(await manager.getJobCheckpoint(next)).toMatchObject({ data: null });
-  const claim = { seenInstance: null, takesProgress: true, isSent: true };
-  expect(await store.nameSuccessor(id, { id: next, ...claim })).toEqual({ id: next, isSent: true });
+  const old = await store.actions.inspect(id);
+  expect(await store.actions.resume(old, await store.message(id), { id: next, start: 'from progress' })).toBe(true);
   expect(await manager.getJobCheckpoint(next)).toMatchObject({ data: { last: 8 } });
   // A job that has not started reports the checkpoint from which it would have started.
   const other = await manager.createJob('t.add', { args: [1, 2], queue: 'nobody' });
   await manager.pauseJob(other);
-  const message = await store.message(other);
-  if (message === null) throw new Error('no message is kept');
-  expect(await store.shelve(other, message, { last: 5 })).toBe('shelved');
+  expect(await shelve(store, other, { last: 5 })).toBe('shelved');
   expect(await manager.getJobCheckpoint(other)).toMatchObject({ data: { last: 5 } });
 });
 
@@ -216,15 +212,59 @@ test("repeating an interrupted cancel revokes the job's task", async () => {
   expect(await port.command('ZSCORE', new BrokerKeys().revoked, id)).not.toBeNull();
 });
 
+test('the manager revokes a running job whose canceller died before sending the revoke', async () => {
+  const id = await manager.createJob('t.add', { args: [1, 2] });
+  await store.setRecord(id, { instance: 'worker', worker: 'w@here' });
+  await store.cancel(id);
+  expect(await manager.getJob(id)).toMatchObject({ status: 'cancelled', state: 'REVOKED' });
+  await manager.start();
+  await until('the revoke', async () => (await port.command('ZSCORE', new BrokerKeys().revoked, id)) !== null);
+});
+
+test.each(['resumeJob', 'restartJob'] as const)(
+  'the manager sends the new job if a client died in %s before sending it',
+  async (method) => {
+    const id = await pausedJob({ last: 3 });
+    const proxy = await Proxy.start(String(app.config.brokerUrl));
+    const dying = autoClose(new Celeriac('client', { brokerUrl: proxy.url, resultBackend: app.config.resultBackend }));
+    dying.task('t.add', (x: number, y: number) => x + y);
+    const sending = proxy.hold('command', pushes());
+    const call = new JobManager(dying)[method](id);
+    const held = await sending;
+    const { status, resumedAs } = await manager.getJob(id);
+    const next = resumedAs as string;
+    expect([status, (await manager.getJob(next)).status]).toEqual(['resumed', 'pending']);
+    await store.transitions.changeMeta(next, (meta) => ({ ...meta, created_at: '2026-01-01T00:00:00+00:00' }));
+    await manager.start();
+    await until('its message', async () => (await app.control.listWaiting({})).tasks.some((task) => task.id === next));
+    held.pass();
+    await call;
+  },
+);
+
+test.each([
+  ['resumeJob', RESUME],
+  ['cancelJob', CANCEL],
+] as const)('%s takes effect once if the reply to its write is lost', async (method, script) => {
+  const id = await pausedJob({ last: 3 });
+  const proxy = await Proxy.start(String(app.config.resultBackend));
+  const other = autoClose(new Celeriac('client', { brokerUrl: app.config.brokerUrl, resultBackend: proxy.url }));
+  await port.command('SCRIPT', 'LOAD', script.lua);
+  const queued = Number(await port.command('LLEN', 'celery'));
+  await Promise.all([proxy.lose('reply', calls(script)), new JobManager(other)[method](id)]);
+  const isResume = method === 'resumeJob';
+  expect((await manager.getJob(id)).status).toBe(isResume ? 'resumed' : 'cancelled');
+  expect(await port.command('LLEN', 'celery')).toBe(queued + (isResume ? 1 : 0));
+});
+
 test('a job that fails during a cancel stays failed, also in lists and after its result expires', async () => {
   const id = await manager.createJob('t.add', { args: [1, 2], jobType: 'fails' });
   const other = new JobManager(app);
-  const look = other.getJob.bind(other);
-  let looks = 0;
-  other.getJob = async (asked) => {
-    const job = await look(asked);
-    looks += 1;
-    if (looks > 1) return job;
+  const { actions } = (await other.parts()).store;
+  const inspect = actions.inspect.bind(actions);
+  actions.inspect = async (asked) => {
+    actions.inspect = inspect;
+    const job = await inspect(asked);
     const error = { exc_type: 'ValueError', exc_message: ['no'], exc_module: 'builtins' };
     await backend.store({ taskId: id, state: 'FAILURE', result: error, traceback: null, children: [] });
     await closeJob(store, id, { status: 'failed', startedAt: null, completedAt: new Date().toISOString() });

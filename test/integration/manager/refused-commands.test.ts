@@ -9,6 +9,7 @@ import { serve } from '../../../src/manager/api/server.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { API_KEYS, keyOf, startJobApi } from '../../support/job-api.ts';
+import { nameSuccessorOnly, shelve } from '../../support/job-writes.ts';
 import { named, Proxy, pushes, type Matcher } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
@@ -86,15 +87,12 @@ test('the warnings name a task that Python has discarded, even if the scan for i
 
 test('the manager logs that it cannot complete an interrupted resume, and completes it once Redis allows', async () => {
   const { proxy, api } = await startRefusing(null);
-  const { store, backend } = await api.manager.parts();
+  const { store } = await api.manager.parts();
   api.app.task('x', () => 0);
   const id = await api.manager.createJob('x');
-  const message = await store.message(id);
-  if (message === null) throw new Error('no message is kept');
-  await store.shelve(id, message, null);
-  await backend.store({ taskId: id, state: 'PAUSED', result: null, traceback: null, children: [] });
+  await shelve(store, id);
   proxy.fail(pushes());
-  await store.nameSuccessor(id, { id: 'next', seenInstance: null, takesProgress: true, isSent: false });
+  await nameSuccessorOnly(store, id, 'next', true);
   const line = `ERROR job ${id} waits: it was resumed, but this manager cannot send the new job`;
   await until('the log line', () => api.lines.includes(line));
   proxy.fail(null);

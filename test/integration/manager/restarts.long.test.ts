@@ -116,10 +116,10 @@ test('concurrent or repeated restarts of a finished job return the same new job'
   expect(await manager.restartJob('asked-twice')).not.toBe(later);
 });
 
-test('after an interrupted restart of a failed job, the next restart creates the job under the reserved id', async () => {
+test('after a manager of 1.4.6 has died in the restart of a failed job, the next restart creates the job under the reserved id', async () => {
   await failedInPython('half-restarted', { name: 'reports.sum', args: [1, 2], kwargs: {} });
   const { store } = await manager.parts();
-  await store.nameRerun('half-restarted', 'claimed', null);
+  await store.setRecord('half-restarted', { restartedAs: 'claimed' });
   expect(await manager.restartJob('half-restarted')).toBe('claimed');
   expect(await manager.getJob('claimed')).toMatchObject({ status: 'pending', originalJobId: 'half-restarted' });
 });

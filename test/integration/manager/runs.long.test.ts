@@ -340,12 +340,12 @@ test('a repeated pause is rejected after a concurrent cancel, and takes effect a
     const id = await manager.createJob('jobs.steps', { args: ['again', 3], countdown: 600 });
     await manager.pauseJob(id);
     const other = new JobManager(app);
-    const look = other.getJob.bind(other);
-    let isFirst = true;
-    other.getJob = async (asked) => {
-      const job = await look(asked);
-      if (isFirst) await act(id);
-      isFirst = false;
+    const { actions } = (await other.parts()).store;
+    const inspect = actions.inspect.bind(actions);
+    actions.inspect = async (asked) => {
+      actions.inspect = inspect;
+      const job = await inspect(asked);
+      await act(id);
       return job;
     };
     return other.pauseJob(id);

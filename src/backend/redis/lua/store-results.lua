@@ -16,31 +16,15 @@
 --       { 'refused', error }      not written
 --       { 'unpublished', error }  stored but not published
 -- On a read-only replica or a full server, the whole call fails with that error.
---
--- Only the first bytes of a stored value are inspected, since it may be megabytes long. JSON and msgpack metas from
--- both celeriac and Python begin with the status. Other values (YAML, which sorts its keys, or compressed data) are
--- returned for the caller to decode. cjson is unsuitable because it accepts invalid JSON and rejects deep nesting.
+--- @include "backend/redis/lua/result-status.lua"
 
 local count = #KEYS
 local replies = {}
-
--- Returns the status found in the first bytes of a stored meta, or nil if it cannot be determined from them.
-local function status_of(head)
-  local status = string.match(head, '^%s*{%s*"status"%s*:%s*"([^"\\]*)"')
-  if status then return status end
-  -- Not JSON, so try msgpack. The patterns match a map header (for up to 15, or up to 65535 keys), then the key
-  -- "status", then a string of up to 31 bytes. That string's first byte is 160 plus its length.
-  local rest = string.match(head, '^[\128-\143]\166status([\160-\191].*)') or
-    string.match(head, '^\222..\166status([\160-\191].*)')
-  if rest then return string.sub(rest, 2, string.byte(rest) - 159) end
-  return nil
-end
-
 local waiting_states = { PENDING = true, RECEIVED = true, RETRY = true, REJECTED = true }
 
 for i = 1, count do
   local key = KEYS[i]
-  local head = redis.pcall('GETRANGE', key, 0, 95)
+  local head = redis.pcall('GETRANGE', key, 0, HEAD_END)
   local reply
   if type(head) == 'table' then
     reply = { 'refused', head.err }

@@ -12,7 +12,7 @@ import { both, type WorkerFeature } from '../../../worker/settling/features.ts';
 import type { Jobs } from '../../jobs/worker/jobs.ts';
 import { DebounceGate, type DebouncePorts, type Resources } from './debounce-gate.ts';
 import type { LimitGate } from './limit-gate.ts';
-import { PythonLocks } from './python-locks.ts';
+import type { PythonLocks } from './python-locks.ts';
 import type { SetupPorts } from './setup-limits.ts';
 import type { UniqueGate, UniquePorts } from './unique-gate.ts';
 
@@ -29,11 +29,11 @@ export class Admission implements WorkerFeature, Resources {
   readonly #jobs: Jobs;
   #limitsOpening: Promise<LimitGate> | undefined;
 
-  constructor(parts: Ports, jobs: Jobs) {
+  constructor(parts: Ports, jobs: Jobs, pythonLocks: PythonLocks) {
     this.#parts = parts;
     this.#jobs = jobs;
     this.debounce = new DebounceGate(parts, this);
-    this.pythonLocks = new PythonLocks(parts.app);
+    this.pythonLocks = pythonLocks;
   }
 
   isLimited(request: Request): boolean {

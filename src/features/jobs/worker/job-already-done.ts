@@ -33,7 +33,7 @@ export async function completeWithOutcome(
   const message = recordOf(headers, body, request.deliveryInfo);
   await untilWritten(() => store.storeMessage(id, message), signal);
   await mirrorOutcome(request, outcome, { ...ports, ids: [...continues, id] });
-  await untilWritten(() => store.transitions.setStatus(id, message, { status }), signal);
+  await untilWritten(() => store.transitions.setStatus(id, message, status), signal);
   const ending = { status, startedAt: null, completedAt: nowIso() };
   for (const one of [...continues, id]) await untilWritten(() => closeJob(store, one, ending), signal);
   logger.info(`Job ${name}[${id}] does not run: it gets the outcome of a job that is ${status}`, request.logFields);

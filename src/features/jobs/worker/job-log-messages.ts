@@ -1,7 +1,7 @@
 /** The log messages that explain why a job stopped or did not start. */
 import { sentences } from '../../../log.ts';
 import type { Waits } from '../../../protocol/waits.ts';
-import type { Shelving } from '../store/access/store.ts';
+import type { Shelving } from '../store/access/actions.ts';
 import type { Request } from '../../../worker/request/request.ts';
 
 export function jobStopMessage(reason: Exclude<Shelving, 'runs on'>, { name, id }: Request): string {

@@ -4,7 +4,8 @@ import { beforeEach, expect, test } from '@jest/globals';
 import type { Worker } from '../../../../src/app/worker.ts';
 import { PROGRESS, STORE } from '../../../../src/backend/redis/scripts.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
-import { CREATE, SET_FIELDS, SHELVE } from '../../../../src/features/jobs/store/access/scripts.ts';
+import { SHELVE } from '../../../../src/features/jobs/store/access/action-scripts.ts';
+import { CREATE, SET_FIELDS } from '../../../../src/features/jobs/store/access/scripts.ts';
 import { JOB_STATUSES } from '../../../../src/features/jobs/store/format/status.ts';
 import { JobStore } from '../../../../src/features/jobs/store/access/store.ts';
 import {
@@ -262,7 +263,7 @@ function blockWhilePausing(): void {
 test('a cancel that is confirmed before the result of a step is written stops the job, even if its revoke is lost', async () => {
   const ran: string[] = [];
   await start(async (task) => {
-    await task.step('a', () => new JobStore(redis, keys).cancel(ID));
+    await task.step('a', () => new JobManager(client).parts().then(({ store }) => store.cancel(ID)));
     await task.step('b', () => ran.push('b'));
   });
   await send();

@@ -10,7 +10,7 @@ import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { ACK } from '../../../../src/broker/holding/scripts.ts';
 import { Celeriac, chain, chord, JobManager, type AsyncResult } from '../../../../src/index.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
-import { NAME_SUCCESSOR } from '../../../../src/features/jobs/store/access/scripts.ts';
+import { RESUME } from '../../../../src/features/jobs/store/access/action-scripts.ts';
 import { END } from '../../../../src/features/jobs/store/access/transition-scripts.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { testPort } from '../../../support/channel.ts';
@@ -59,7 +59,7 @@ beforeAll(async () => {
 });
 beforeEach(async () => {
   await redis.command('FLUSHDB');
-  for (const script of [STORE, NAME_SUCCESSOR]) await redis.command('SCRIPT', 'LOAD', script.lua);
+  for (const script of [STORE, RESUME]) await redis.command('SCRIPT', 'LOAD', script.lua);
   proxy = await Proxy.start(url);
   client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
 });
@@ -124,7 +124,7 @@ const stores =
 const closes: Matcher = (command) => calls(END)(command) && command.includes(keys.record('third'));
 
 test.each<[string, Instant, Matcher]>([
-  ['has taken over the checkpoint, but not the arguments', 'reply', calls(NAME_SUCCESSOR)],
+  ['has taken over the checkpoint, but not the arguments', 'reply', calls(RESUME)],
   ['is about to store its result', 'command', stores('SUCCESS', 'third')],
   ['has stored its result under its own id only', 'reply', stores('SUCCESS', 'third')],
   ['has stored its result under one of its two earlier ids', 'reply', stores('SUCCESS', 'second')],

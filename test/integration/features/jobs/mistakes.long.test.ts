@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { Celeriac, signals, type JobManager, type TaskContext } from '../../../../src/index.ts';
-import { claimIdleCancel, markIdleCancel } from '../../../../src/features/jobs/store/lifecycle/idle-cancels.ts';
+import { beginIdleCancel, claimIdleCancel } from '../../../../src/features/jobs/store/lifecycle/idle-cancels.ts';
 import { readBlockedCalls } from '../../../../src/operations/health/reading/blocked-calls.ts';
 import { fleetPortsOf } from '../../../../src/operations/health/reading/ports.ts';
 import { runTask } from '../../../../src/testing/run-task.ts';
@@ -199,7 +199,7 @@ test('the rerun of a task that has failed after a wait is reported like a new ca
 test('the claim of a signal does not bring back the record of a job that is forgotten meanwhile', async () => {
   const id = await manager.createJob('hold');
   const { store } = await manager.parts();
-  await markIdleCancel(store, id);
+  await beginIdleCancel(store, id, async () => undefined);
   expect(await claimIdleCancel(store, id)).toBe(true);
   await Promise.all([claimIdleCancel(store, id), store.redis.command('DEL', store.keys.record(id))]);
   expect(await store.redis.command('EXISTS', store.keys.record(id))).toBe(0);

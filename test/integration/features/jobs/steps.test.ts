@@ -114,8 +114,8 @@ describe('an interrupted job with checkpointed steps', () => {
 
   test('repeating the resume of a failed job keeps the steps that the new job has already finished', async () => {
     const id = await failedJob('again');
-    const store = new JobStore(port, keys);
-    const name = () => store.nameSuccessor(id, { id: 'next', seenInstance: null, takesProgress: true, isSent: true });
+    const { actions } = (await manager.parts()).store;
+    const name = async () => actions.resume(await actions.inspect(id), null, { id: 'next', start: 'from progress' });
     await name();
     await port.command('HSET', keys.results('next'), 'celeriac:result:r.1', '1');
     await name();

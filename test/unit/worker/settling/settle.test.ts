@@ -117,7 +117,7 @@ async function settle(
     },
   });
   if (given.jobs !== undefined)
-    features.push(new Jobs({ settlement, backend: { redis: null } } as never, undefined, given.jobs));
+    features.push(new Jobs({ settlement, backend: { redis: null } } as never, {} as never, undefined, given.jobs));
   await settlement.settle(request, outcome);
   const events = told.map(({ hostname: _h, utcoffset: _u, pid: _p, clock: _c, timestamp: _t, uuid, ...own }) => {
     expect(uuid).toBe('id-1');

@@ -9,11 +9,11 @@ import { JobStore } from './store.ts';
 
 /** Returns null unless the result backend is Redis. @throws ConfigError if `celeriac_job_prefix` is required */
 export async function openJobStore(app: FeatureApp): Promise<JobStore | null> {
-  const { redis, values } = await app.backend();
+  const { redis, values, metas } = await app.backend();
   if (redis === null) return null;
   const keys = await jobKeysAt(redis, app.config);
   await requireJobPrefix(keys.settings.offeredPrefix, values);
-  return new JobStore(redis, keys, (ids, options) => app.control.revoke(ids, options));
+  return new JobStore(redis, keys, { metas, revoke: (ids, options) => app.control.revoke(ids, options) });
 }
 
 /** Like `openJobStore`, but throws BackendError unless the result backend is Redis. */

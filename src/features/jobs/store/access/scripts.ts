@@ -5,16 +5,9 @@
 import type { RedisArgument } from '../../../../redis/base/port.ts';
 import * as reply from '../../../../redis/scripting/reply.ts';
 import { defineScript } from '../../../../redis/scripting/script.ts';
-import { STEP_COUNT } from '../format/journal-fields.ts';
 import { ttlAfter, type JobKeys } from '../format/keys.ts';
 import { RECORD_FIELDS } from '../format/record.ts';
 import type { JobStatus } from '../format/status.ts';
-
-/**
- * Result of storing a paused job's message until it is resumed. `shelved`: stored. `copy`: the job was already resumed
- * under another id. `runs on`: the pause request was canceled in the meantime.
- */
-export type ShelveResult = 'shelved' | 'copy' | 'runs on' | 'cancelled';
 
 /** Size limits for one read, in bytes. 0 means no limit. */
 export interface ReadLimits {
@@ -48,12 +41,26 @@ export const READ = defineScript({
   }),
 });
 
+/** A job that does not exist yet, in the form in which it is stored. */
+export interface NewJob {
+  readonly entry: IndexEntry;
+  readonly meta: string;
+  readonly seconds: number;
+  /** The fields and values of its record. */
+  readonly fields: readonly RedisArgument[];
+}
+
+/** Returns the arguments of lua/create-job.lua. */
+export function createArguments({ entry, meta, seconds, fields }: NewJob): RedisArgument[] {
+  return [meta, seconds, ...indexArguments(entry), ...fields];
+}
+
 /** Creates a job. Returns false if the job already exists. */
 export const CREATE = defineScript({
   file: 'features/jobs/store/lua/job-create.lua',
-  call: (keys: JobKeys, entry: IndexEntry, meta: string, seconds: number, fields: readonly RedisArgument[]) => ({
-    keys: [keys.meta(entry.id), keys.record(entry.id), keys.indexPrefix],
-    args: [meta, seconds, ...indexArguments(entry), ...fields],
+  call: (keys: JobKeys, job: NewJob) => ({
+    keys: [keys.meta(job.entry.id), keys.record(job.entry.id), keys.indexPrefix],
+    args: createArguments(job),
   }),
   reply: reply.flag,
 });
@@ -109,72 +116,6 @@ export const WAIT = defineScript({
     ],
   }),
   reply: reply.ignored,
-});
-
-export const SHELVE = defineScript({
-  file: 'features/jobs/store/lua/job-shelve.lua',
-  call: (keys: JobKeys, id: string, job: Readonly<Record<'time' | 'message' | 'checkpoint', string>>) => ({
-    keys: [keys.record(id), keys.pause(id), keys.checkpoint(id), keys.meta(id), keys.results(id), keys.indexPrefix],
-    args: [job.time, job.message, job.checkpoint, id, STEP_COUNT],
-  }),
-  reply: reply.text as reply.Reader<ShelveResult>,
-});
-
-/** A new job that the caller proposes for resuming an old job. If several callers propose one, the first wins. */
-export interface Candidate {
-  readonly id: string;
-  /** Id of the worker process that was running the old job when the caller read it, or null if there was none. */
-  readonly seenInstance: string | null;
-  /**
-   * True if the new job gets a copy of the old job's checkpoint and item results, false if it starts from the
-   * beginning.
-   */
-  readonly takesProgress: boolean;
-  /** True if the new job's message has already been sent. */
-  readonly isSent: boolean;
-}
-
-export const NAME_SUCCESSOR = defineScript({
-  file: 'features/jobs/store/lua/job-name-successor.lua',
-  call: (keys: JobKeys, oldId: string, { id, seenInstance, takesProgress, isSent }: Candidate) => ({
-    keys: [
-      ...[keys.record(oldId), keys.pause(oldId), keys.meta(oldId), keys.indexPrefix],
-      ...(takesProgress ? [keys.checkpoint(oldId), keys.results(oldId), keys.checkpoint(id), keys.results(id)] : []),
-    ],
-    args: [id, seenInstance ?? '', oldId, isSent ? '1' : ''],
-  }),
-  reply: reply.record({ id: reply.text, isSent: (sent) => reply.text(sent) === '1' }),
-});
-
-export const NAME_RERUN = defineScript({
-  file: 'features/jobs/store/lua/job-name-rerun.lua',
-  call: (keys: JobKeys, oldId: string, id: string, previous: string | null) => ({
-    keys: [keys.record(oldId)],
-    args: [id, previous ?? '', keys.settings.metaSeconds],
-  }),
-  reply: reply.text,
-});
-
-export const PAUSE = defineScript({
-  file: 'features/jobs/store/lua/job-pause.lua',
-  call: (keys: JobKeys, id: string, emptyCheckpoint: string) => ({
-    keys: [keys.record(id), keys.pause(id), keys.checkpoint(id), keys.meta(id), keys.results(id), keys.indexPrefix],
-    args: [keys.settings.pauseSeconds, emptyCheckpoint, keys.settings.checkpointSeconds, id],
-  }),
-  reply: reply.ignored,
-});
-
-/**
- * Cancels a pause request. Returns false if it is too late: the job has already stopped and stored its message, or has
- * been resumed as a new job.
- */
-export const UNPAUSE = defineScript({
-  file: 'features/jobs/store/lua/job-unpause.lua',
-  call: (keys: JobKeys, id: string) => ({
-    keys: [keys.record(id), keys.pause(id)],
-    args: [keys.settings.metaSeconds],
-  }),
-  reply: reply.flag,
 });
 
 /** The attributes by which a job is indexed. */

@@ -2,10 +2,11 @@
  * Reads and writes the stored data of jobs. Writes never overwrite concurrent changes by a Python manager or another
  * worker. These keys are the source of truth, and the job index is derived from them.
  */
+import { NO_METAS, type StoredMetas } from '../../../../backend/backend.ts';
 import type { RedisPort } from '../../../../redis/base/port.ts';
 import { Outbox } from '../../../../redis/connection/outbox.ts';
 import { copyField, writeCopyNote, type CopyNote } from '../format/carrier.ts';
-import { writeCheckpoint } from '../format/checkpoint-format.ts';
+import { JobActions, untilApplied } from './actions.ts';
 import { cancelCalls, openCalls, type Revoke } from './children.ts';
 import { JobIndex } from './job-index.ts';
 import { ttlAfter, type JobKeys } from '../format/keys.ts';
@@ -16,19 +17,17 @@ import {
   packMessage,
   readMessage,
   unpackMessage,
-  writeMessage,
   writeRecord,
   type MessageRecord,
   type RecordChanges,
 } from '../format/record.ts';
-import { EXTEND_TTL, NAME_RERUN, NAME_SUCCESSOR, SET_FIELDS, PAUSE, SHELVE, UNPAUSE, WAIT } from './scripts.ts';
-import type { Candidate, ReadLimits, ShelveResult, WaitRequest } from './scripts.ts';
+import { EXTEND_TTL, SET_FIELDS, WAIT, type ReadLimits, type WaitRequest } from './scripts.ts';
 import { readJobs, type SizedJob, type StoredJob } from './stored-job.ts';
 import { SET_RUN_FIELDS } from './transition-scripts.ts';
 import { JobTransitions } from './transitions.ts';
 
 export { nowIso, parseTimestamp };
-export type { ShelveResult as Shelving, SizedJob, StoredJob };
+export type { SizedJob, StoredJob };
 
 /** Number of jobs to read per round trip. */
 const CHUNK = 200;
@@ -38,17 +37,19 @@ export class JobStore {
   readonly redis: RedisPort;
   readonly index: JobIndex;
   readonly transitions: JobTransitions;
+  readonly actions: JobActions;
   readonly #outbox: Outbox;
   readonly #revoke: Revoke | undefined;
 
-  /** @param revoke - needed to cancel jobs */
-  constructor(redis: RedisPort, keys: JobKeys, revoke?: Revoke) {
-    this.#revoke = revoke;
+  /** @param ports - needed for actions on jobs */
+  constructor(redis: RedisPort, keys: JobKeys, ports?: { readonly revoke: Revoke; readonly metas: StoredMetas }) {
+    this.#revoke = ports?.revoke;
     this.redis = redis;
     this.keys = keys;
     this.index = new JobIndex(redis, keys);
     this.#outbox = new Outbox(redis);
     this.transitions = new JobTransitions(this.#outbox, keys);
+    this.actions = new JobActions(redis, keys, ports?.metas ?? NO_METAS);
   }
 
   /**
@@ -135,63 +136,17 @@ export class JobStore {
     ]);
   }
 
-  /**
-   * Stores the message of a job that has stopped for a pause, and removes the TTL from all keys that are needed to
-   * resume it.
-   *
-   * @param given - the checkpoint that was passed in the message, or null if there was none
-   */
-  shelve(id: string, message: MessageRecord, given: unknown): Promise<ShelveResult> {
-    const checkpoint = writeCheckpoint(message.task, given);
-    return SHELVE.run(this.redis, this.keys, id, { time: nowIso(), message: writeMessage(message), checkpoint });
-  }
-
-  /**
-   * Records which new job resumes the job `id`. Returns the candidate, or the new job that another caller recorded
-   * first. Returns null if the old job was started or canceled after the caller read it.
-   */
-  async nameSuccessor(id: string, candidate: Candidate): Promise<Pick<Candidate, 'id' | 'isSent'> | null> {
-    const successor = await NAME_SUCCESSOR.run(this.redis, this.keys, id, candidate);
-    return successor.id === '' ? null : successor;
-  }
-
-  /**
-   * Assigns the id under which a finished job is rerun. Returns `newId`, or the id that an earlier caller assigned.
-   *
-   * @param previous - id of the job's previous rerun, which has finished
-   */
-  nameRerun(id: string, newId: string, previous: string | null): Promise<string> {
-    return NAME_RERUN.run(this.redis, this.keys, id, newId, previous);
-  }
-
-  /**
-   * Sets the pause flag `job:pause:<id>`. A running job stops the next time it checks the flag, and a queued job does
-   * not start.
-   */
-  async setPause(id: string, taskName: string): Promise<void> {
-    await PAUSE.run(this.redis, this.keys, id, writeCheckpoint(taskName, null));
-  }
-
-  /**
-   * Cancels a job, so that it can no longer be started, paused or resumed. It also sets the pause flag, so a running
-   * job stops at the latest when it next checks that flag.
-   */
+  /** Cancels a job unless it has ended. The caller must revoke it. */
   async cancel(id: string): Promise<void> {
-    await this.transitions.changeMeta(id, (meta) => ({ ...withoutExpiry(meta), status: 'cancelled' }));
-    await this.redis.command('SET', this.keys.pause(id), '1', 'EX', this.keys.settings.pauseSeconds);
+    await untilApplied(id, async () => {
+      const job = await this.actions.inspect(id);
+      return job.stored.record?.hasEnded === true || (await this.actions.cancel(job)) || null;
+    });
   }
 
   /** Turns an expiry into a cancel, so that a later call under the job's id does not start. */
   cancelIfExpired(id: string): Promise<void> {
     return this.transitions.changeMeta(id, (meta) => (meta.expired === true ? withoutExpiry(meta) : undefined));
-  }
-
-  /**
-   * Cancels the pause request of a job that is still running or queued. Returns false if it is too late: the job has
-   * already stopped and stored its message, or has been resumed as a new job.
-   */
-  unpause(id: string): Promise<boolean> {
-    return UNPAUSE.run(this.redis, this.keys, id);
   }
 
   /**

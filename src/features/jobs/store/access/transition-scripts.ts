@@ -23,7 +23,7 @@ export interface MetaChange {
   readonly entry: IndexEntry | null;
 }
 
-const snapshot = reply.record({
+export const snapshot = reply.record({
   meta: reply.optional(reply.bytes),
   legacyMeta: reply.optional(reply.bytes),
   flag: reply.optional(reply.text),
@@ -36,13 +36,13 @@ export type SnapshotReply = ReturnType<typeof snapshot>;
 const verdictOrSnapshot = (found: unknown): string | SnapshotReply =>
   Array.isArray(found) ? snapshot(found) : reply.text(found);
 
-function keysOf(keys: JobKeys, id: string): string[] {
+export function keysOf(keys: JobKeys, id: string): string[] {
   return [keys.meta(id), keys.legacyMeta(id), keys.pause(id), keys.record(id), keys.indexPrefix];
 }
 
 const NO_ENTRY = ['', '', '', '', '', '', ''];
 
-function argumentsOf({ known, text, entry }: MetaChange, seconds: number): RedisArgument[] {
+export function argumentsOf({ known, text, entry }: MetaChange, seconds: number): RedisArgument[] {
   return [
     known.meta ?? '',
     known.legacyMeta ?? '',
@@ -61,9 +61,9 @@ export const SNAPSHOT = defineScript({
 
 export const SET_META = defineScript({
   file: 'features/jobs/store/lua/job-set-meta.lua',
-  call: (keys: JobKeys, change: MetaChange, isPersistent: boolean) => ({
+  call: (keys: JobKeys, change: MetaChange) => ({
     keys: keysOf(keys, change.id),
-    args: argumentsOf(change, isPersistent ? 0 : keys.settings.metaSeconds),
+    args: argumentsOf(change, keys.settings.metaSeconds),
   }),
   binary: true,
   reply: verdictOrSnapshot,

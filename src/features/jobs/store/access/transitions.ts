@@ -1,19 +1,18 @@
 /**
- * The changes of a job's state. Each is one script, which writes the meta, the record and the index together. The new meta
+ * The changes on a job's own way from its creation to its end. actions.ts has the others. Each is one script, which writes the meta, the record and the index together. The new meta
  * is derived from the one that the caller knows. If another program has changed it, the script returns the stored job
  * instead, and the change is derived again.
  */
 import { IllegalStateError } from '../../../../errors.ts';
 import { OWNER_HEADER, readJobMessage } from '../../../../protocol/job-message.ts';
-import type { RedisArgument } from '../../../../redis/base/port.ts';
 import type { Outbox } from '../../../../redis/connection/outbox.ts';
 import { merged } from '../../../../util/values/objects.ts';
 import { indexEntry } from './job-index.ts';
 import { ttlAfter, type JobKeys } from '../format/keys.ts';
 import { NEW_JOB, parseSnapshot, type JobSnapshot, type KnownJob } from './known-job.ts';
 import { hasExpired, isCancelled, nowIso, userOf, withoutExpiry, writeMeta, type JobMeta } from '../format/meta.ts';
-import { FIELD, packMessage, type MessageRecord } from '../format/record.ts';
-import { CREATE } from './scripts.ts';
+import { packMessage, writeRecord, type MessageRecord, type RecordChanges } from '../format/record.ts';
+import { CREATE, type NewJob } from './scripts.ts';
 import { readStatus, type JobStatus } from '../format/status.ts';
 import { readMetas, type StoredJob } from './stored-job.ts';
 import { END, REGISTER, SET_META, SNAPSHOT, START } from './transition-scripts.ts';
@@ -40,14 +39,6 @@ export interface Arrival {
   readonly etaMs: number | null;
 }
 
-export interface StatusUpdate {
-  readonly status: JobStatus;
-  /** Receives the current meta and returns additional fields to write, or undefined to skip the update. */
-  readonly change?: (meta: JobMeta) => Partial<JobMeta> | undefined;
-  /** True to store the meta without a TTL, which is needed while the job is paused. */
-  readonly isPersistent?: boolean;
-}
-
 export interface JobEnding extends End {
   /** Start time of the job, or null if it never started or the time was not recorded. */
   readonly startedAt: string | null;
@@ -55,7 +46,7 @@ export interface JobEnding extends End {
   readonly isExpired?: boolean;
 }
 
-type Origin = Pick<MessageRecord, 'task' | 'headers' | 'kwargs'>;
+export type Origin = Pick<MessageRecord, 'task' | 'headers' | 'kwargs'>;
 
 /** The result of one attempt at a transition: its value, or the stored job if that differs from the known one. */
 type Attempt<Value> = { readonly value: Value } | SnapshotReply;
@@ -77,12 +68,11 @@ export class JobTransitions {
 
   /** Stores a new job before its message is sent. Returns false if a job with this id already exists. */
   async create(id: string, meta: JobMeta, message: MessageRecord, etaMs: number | null): Promise<boolean> {
-    const fields: RedisArgument[] = [...(await packMessage(message)), FIELD.isSent, '0'];
-    fields.push(FIELD.layout, this.#keys.settings.layout?.() ?? '');
-    if (etaMs !== null) fields.push(FIELD.etaMs, String(etaMs));
-    const entry = indexEntry(id, meta, readStatus(meta.status) ?? 'pending');
-    const seconds = ttlAfter(etaMs, this.#keys.settings.metaSeconds);
-    return CREATE.run(this.#redis, this.#keys, entry, writeMeta(meta), seconds, fields);
+    return CREATE.run(
+      this.#redis,
+      this.#keys,
+      await newJob(this.#keys, id, meta, message, etaMs === null ? {} : { etaMs }),
+    );
   }
 
   /** Records that a worker has received a job, so that it can be listed, paused and cancelled. */
@@ -99,7 +89,7 @@ export class JobTransitions {
   async #register(id: string, known: KnownJob, arrival: Arrival, onlyIfNew: boolean): Promise<Attempt<KnownJob>> {
     const { isComplete, etaMs } = arrival;
     const message = isComplete && !known.hasMessage ? await packMessage(arrival.message) : null;
-    const meta = this.#metaOf(id, known);
+    const meta = metaOf(this.#keys, id, known);
     const status = etaMs === null ? (readStatus(meta.status) ?? 'pending') : 'scheduled';
     // Like any job that has ended, an expired one keeps its status until the next start.
     const changed = hasExpired(meta) ? undefined : withStatus(meta, arrival.message, status, {});
@@ -158,12 +148,10 @@ export class JobTransitions {
   }
 
   /** Writes a job's status to its meta and to the index. Does nothing if the job was canceled. */
-  setStatus(id: string, origin: Origin, { status, change, isPersistent = false }: StatusUpdate): Promise<void> {
-    return this.#withMeta(id, NEW_JOB, (current, meta) => {
-      const changes = change === undefined ? {} : change(meta);
-      const changed = changes === undefined ? undefined : withStatus(meta, origin, status, changes);
-      return SET_META.run(this.#redis, this.#keys, changeOf(id, current, changed, status), isPersistent);
-    });
+  setStatus(id: string, origin: Origin, status: JobStatus): Promise<void> {
+    return this.#withMeta(id, NEW_JOB, (current, meta) =>
+      SET_META.run(this.#redis, this.#keys, changeOf(id, current, withStatus(meta, origin, status, {}), status)),
+    );
   }
 
   /**
@@ -173,7 +161,7 @@ export class JobTransitions {
    */
   changeMeta(id: string, change: (meta: JobMeta) => JobMeta | undefined): Promise<void> {
     return this.#withMeta(id, NEW_JOB, (current, meta) =>
-      SET_META.run(this.#redis, this.#keys, changeOf(id, current, change(meta), null), false),
+      SET_META.run(this.#redis, this.#keys, changeOf(id, current, change(meta), null)),
     );
   }
 
@@ -182,7 +170,7 @@ export class JobTransitions {
     known: KnownJob,
     write: (known: KnownJob, meta: JobMeta) => Promise<string | SnapshotReply>,
   ): Promise<void> {
-    return this.#untilApplied(id, known, (current) => write(current, this.#metaOf(id, current)).then(asAttempt));
+    return this.#untilApplied(id, known, (current) => write(current, metaOf(this.#keys, id, current)).then(asAttempt));
   }
 
   async #untilApplied<Value>(
@@ -197,11 +185,29 @@ export class JobTransitions {
     }
     throw new IllegalStateError(`${this.#keys.meta(id)} keeps being changed by other programs`);
   }
+}
 
-  #metaOf(id: string, known: KnownJob): JobMeta {
-    const { newer, older } = readMetas(this.#keys, id, known);
-    return newer ?? older ?? {};
-  }
+/** Returns the stored form of a job whose message is yet to be sent. */
+export async function newJob(
+  { settings }: JobKeys,
+  id: string,
+  meta: JobMeta,
+  message: MessageRecord,
+  record: RecordChanges,
+): Promise<NewJob> {
+  const layout = settings.layout?.() ?? '';
+  return {
+    entry: indexEntry(id, meta, readStatus(meta.status) ?? 'pending'),
+    meta: writeMeta(meta),
+    seconds: ttlAfter(record.etaMs ?? null, settings.metaSeconds),
+    fields: [...(await packMessage(message)), ...writeRecord({ ...record, isSent: false, layout })],
+  };
+}
+
+/** Returns the meta from which a new one is derived. */
+export function metaOf(keys: JobKeys, id: string, known: KnownJob): JobMeta {
+  const { newer, older } = readMetas(keys, id, known);
+  return newer ?? older ?? {};
 }
 
 function asAttempt(reply: string | SnapshotReply): Attempt<undefined> {
@@ -209,7 +215,7 @@ function asAttempt(reply: string | SnapshotReply): Attempt<undefined> {
 }
 
 /** @param status - the status under which the job is indexed, or null to leave the index unchanged */
-function changeOf(id: string, known: KnownJob, meta: JobMeta | undefined, status: JobStatus | null): MetaChange {
+export function changeOf(id: string, known: KnownJob, meta: JobMeta | undefined, status: JobStatus | null): MetaChange {
   if (meta === undefined) return { id, known, text: null, entry: null };
   // Python job managers sort all metas by `created_at`.
   const dated = meta.created_at == null ? merged(meta, { created_at: meta.started_at ?? nowIso() }) : meta;
@@ -217,7 +223,7 @@ function changeOf(id: string, known: KnownJob, meta: JobMeta | undefined, status
 }
 
 /** Returns the meta with a new status, and with what it lacks of the message. Returns undefined for a canceled job. */
-function withStatus(meta: JobMeta, origin: Origin, status: JobStatus, changes: JobMeta): JobMeta | undefined {
+export function withStatus(meta: JobMeta, origin: Origin, status: JobStatus, changes: JobMeta): JobMeta | undefined {
   if (isCancelled(meta)) return undefined;
   const { metadata, jobType, originalJobId } = readJobMessage(origin.headers, origin.kwargs);
   const owner = userOf(origin.headers[OWNER_HEADER]);

@@ -89,7 +89,7 @@ export async function sendValue(ports: ValuePorts, givenId: string, name: string
       continue;
     }
     const task = await backend.metas.read(id, stored.further).catch((error: unknown) => error as Error);
-    // A manager names a successor, and copies the journal to it, before it creates it.
+    // A parent's step or a manager of 1.4.6 names a successor, and copies the journal to it, before it creates it.
     const isComing = async (): Promise<boolean> => id !== givenId && (await store.hasProgress(id));
     const status = statusOf(factsOf(stored, task, null), Date.now()) ?? ((await isComing()) ? 'pending' : null);
     if (status === null && id === givenId) throw new JobNotFoundError(id);

@@ -1,9 +1,9 @@
 -- Replaces a job's meta, and indexes the job if there is an entry.
 --
--- KEYS, ARGV   as in transition.lua. A TTL of 0 means no expiry
+-- KEYS, ARGV   as in transition.lua
 -- Reply        'done', or the snapshot
 --- @include "features/jobs/store/lua/transition.lua"
 
 if not is_known then return snapshot() end
-write_status(SECONDS == '0')
+write_status()
 return 'done'

@@ -16,7 +16,7 @@ const MAX_RESUMES = 1000;
 export async function currentJob(store: JobStore, id: string): Promise<CurrentJob | null> {
   for (let [current, resumes] = [id, 0]; resumes < MAX_RESUMES; resumes += 1) {
     const { record, meta } = await store.readOne(current);
-    // A manager names the successor before it creates it.
+    // A successor can be named before it exists, as by a parent's step or a manager of 1.4.6.
     if (record === null) return current === id ? null : { id: current, isPaused: true };
     const status = readStatus(meta?.status);
     if (record.restarts || (status !== null && FINAL_STATUSES.has(status))) return null;
@@ -26,7 +26,7 @@ export async function currentJob(store: JobStore, id: string): Promise<CurrentJo
   return null;
 }
 
-/** Follows a resumed job to the last of its successors. `isSent` is false while a manager has only named that one. */
+/** Follows a resumed job to the last of its successors. `isSent` is false while a manager of 1.4.6 has only named that one. */
 export async function lastSuccessor(store: JobStore, job: StoredJob): Promise<{ last: StoredJob; isSent: boolean }> {
   let last = job;
   let isSent = true;

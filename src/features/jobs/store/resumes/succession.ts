@@ -1,15 +1,14 @@
 /**
- * Resumes a job: a new job, the successor, continues the work of an old job. The manager calls these functions before
- * it sends the successor's message. A worker calls them when it receives a successor that a Python manager sent. Every
- * step is idempotent.
+ * Defines what a successor inherits from the job that it continues. A manager needs that before it sends the successor's
+ * message, and a worker when it receives a successor that a Python manager has sent.
  */
 import { readCheckpoint } from '../format/checkpoint-format.ts';
 import { continuedJobs, ownerOf, withoutContinuation } from './resume-links.ts';
 import type { MessageRecord } from '../format/record.ts';
-import type { Candidate } from '../access/scripts.ts';
 import type { JobStore, StoredJob } from '../access/store.ts';
+import type { Origin } from '../access/transitions.ts';
 
-/** A snapshot of the old job that is being resumed. */
+/** The old job that is being resumed. */
 export interface Predecessor {
   readonly stored: StoredJob;
   /** The old job's message, or null if no worker or manager has stored it. */
@@ -21,34 +20,18 @@ export interface Predecessor {
   readonly hasEnded: boolean;
 }
 
-export interface Successor {
-  /**
-   * Id of the new job that resumes the old one: the id that this caller proposed, or the one that another caller
-   * recorded first.
-   */
-  readonly id: string;
-  readonly isSent: boolean;
-  /**
-   * Ids of the earlier jobs that the new job resumes, newest first. Its outcome is also stored under these ids. A
-   * finished job is not included, because it keeps its own outcome.
-   */
-  readonly continues: readonly string[];
+/**
+ * Returns the ids of the earlier jobs that a successor continues, newest first. Its outcome is also stored under these ids. A
+ * finished job is not included, because it keeps its own outcome.
+ */
+export async function formerIds(store: JobStore, { stored, message, hasEnded }: Predecessor): Promise<string[]> {
+  if (hasEnded) return [];
+  return [stored.id, ...(await continuedJobs(store, stored.id, message?.headers ?? {}, ownerOf(stored)))];
 }
 
-/**
- * Records which new job resumes the old job, and copies the old job's progress to it. Only the first caller's candidate
- * is recorded. Returns null if the old job was started or canceled after the caller read it.
- */
-export async function nameSuccessor(
-  store: JobStore,
-  { stored, message, hasEnded }: Predecessor,
-  candidate: Omit<Candidate, 'seenInstance'>,
-): Promise<Successor | null> {
-  const named = await store.nameSuccessor(stored.id, { ...candidate, seenInstance: stored.record?.instance ?? null });
-  if (named === null) return null;
-  if (hasEnded) return { ...named, continues: [] };
-  const earlier = await continuedJobs(store, stored.id, message?.headers ?? {}, ownerOf(stored));
-  return { ...named, continues: [stored.id, ...earlier] };
+/** Returns the `origin` for `JobActions.resume`. */
+export function originOf({ message, hasEnded }: Omit<Predecessor, 'stored'>, task: string): Origin | null {
+  return hasEnded ? null : (message ?? { task, headers: {}, kwargs: {} });
 }
 
 /**
@@ -83,17 +66,6 @@ export async function canvasWarnings(store: JobStore, oldId: string, newId: stri
       `The chord of job ${oldId} does not get the result of ${newId}. If the chord has failed, its body will not run.`,
     );
   return warnings;
-}
-
-/** Sets the old job's status to `resumed`. Call this after the message of the new job that resumes it has been sent. */
-export async function markResumed(store: JobStore, old: Predecessor, task: string, successorId: string): Promise<void> {
-  if (old.hasEnded) return;
-  await store.transitions.setStatus(old.stored.id, old.message ?? { task, headers: {}, kwargs: {} }, {
-    status: 'resumed',
-    // A fast new job may have finished already, which also marks the old job as finished (`completed_at`). Return
-    // undefined in that case, so that `resumed` does not overwrite that final status.
-    change: (meta) => (meta.completed_at == null ? { resumed_as: successorId, paused: false } : undefined),
-  });
 }
 
 /**

@@ -31,7 +31,7 @@ test.each([
   [{ state: 'REVOKED' }, 'cancelled'],
   [{ state: 'PAUSED' }, 'paused'],
   [{ state: 'PAUSED', isFlagged: false, isShelved: true }, 'paused'],
-  [{ state: 'PROGRESS', isShelved: true, metaStatus: 'running' }, 'running'],
+  [{ state: 'PROGRESS', isShelved: true, metaStatus: 'running' }, 'paused'],
   [{ state: 'PROGRESS', isShelved: true, metaStatus: 'paused' }, 'paused'],
   [{ state: null, isFlagged: true }, 'paused'],
   [{ state: 'RETRY', isFlagged: true }, 'paused'],

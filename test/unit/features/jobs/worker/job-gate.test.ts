@@ -72,6 +72,11 @@ test('a worker that rejoins writes its new instance id to its acknowledged jobs,
   expect(told).toEqual([['early', 'new']]);
 });
 
+test('a job whose worker has died just after shelving it is not failed as lost', async () => {
+  const readOne = async () => ({ ...NOTHING, record: { shelvedAt: 'then', resumedAs: null } });
+  expect(await gateOn({ readOne }).runs.adopt(makeRequest().request)).toBe(false);
+});
+
 test('a job does not start if it was resumed elsewhere between the check and the start', async () => {
   const { request, ends } = makeRequest({ options: { acksLate: true } });
   expect(await gateOn({ transitions: { start: async () => started('copy') } }).mayStart(request)).toBe(false);

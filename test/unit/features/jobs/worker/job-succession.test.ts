@@ -3,7 +3,8 @@ import type { Members } from '../../../../../src/features/jobs/store/access/memb
 import { mergeMeta, type JobMeta } from '../../../../../src/features/jobs/store/format/meta.ts';
 import type { JobRecord, MessageRecord } from '../../../../../src/features/jobs/store/format/record.ts';
 import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/format/keys.ts';
-import type { Candidate } from '../../../../../src/features/jobs/store/access/scripts.ts';
+import type { Successor } from '../../../../../src/features/jobs/store/access/action-scripts.ts';
+import type { InspectedJob } from '../../../../../src/features/jobs/store/access/actions.ts';
 import type { StoredJob } from '../../../../../src/features/jobs/store/access/store.ts';
 import { JobSuccession, type JobSuccessionPorts } from '../../../../../src/features/jobs/worker/job-succession.ts';
 import { keepingLogger } from '../../../../support/quiet-logger.ts';
@@ -14,7 +15,7 @@ const NOTHING: StoredJob = { id: '', meta: null, record: null, isFlagged: false,
 interface Known {
   readonly meta?: JobMeta;
   readonly record?: Partial<JobRecord>;
-  readonly state?: string;
+  readonly state?: string | Error;
   readonly result?: unknown;
   readonly message?: Partial<MessageRecord>;
 }
@@ -31,23 +32,22 @@ function successionOf(known: Readonly<Record<string, Known>>, overrides: object 
     redis: { command: async (name: string) => (name === 'HMGET' ? [null, null] : null) },
     read: async (ids: readonly string[]) => ids.map(stored),
     readOne: async (id: string) => stored(id),
-    setPause: async (id: string) => void done.push(`asked ${id}`),
     setRecord: async () => undefined,
-    transitions: { changeMeta: async () => undefined, setStatus: async () => undefined },
+    transitions: { changeMeta: async () => undefined },
     message: async (id: string) => known[id]?.message ?? null,
     messageIfValid: async (id: string) => known[id]?.message ?? null,
-    nameSuccessor: async (id: string, { id: newId, seenInstance }: Candidate) => {
-      const { resumedAs = null, instance = null } = known[id]?.record ?? {};
-      if (resumedAs === null && instance !== seenInstance) return null;
-      if (resumedAs === null) done.push(`claimed ${id}`);
-      return { id: resumedAs ?? newId, isSent: true };
+    actions: {
+      inspect: async (id: string) => {
+        const { state = 'PENDING', result = null } = known[id] ?? {};
+        return { stored: stored(id), task: state instanceof Error ? state : { status: state, result } };
+      },
+      requestPause: async (job: InspectedJob) => void done.push(`asked ${job.stored.id}`),
+      resume: async ({ stored: { id, record } }: InspectedJob, _origin: unknown, successor: Successor) => {
+        if (record?.resumedAs == null) done.push(`claimed ${id}`);
+        return (record?.resumedAs ?? successor.id) === successor.id;
+      },
     },
   };
-  const metaOf = async (id: string) => ({
-    status: known[id]?.state ?? 'PENDING',
-    result: known[id]?.result ?? null,
-  });
-  const backend = { metas: { key: (id: string) => id, read: metaOf }, fetch: metaOf };
   const members = (): Members => ({ liveInstances: async () => new Set(['alive']) }) as unknown as Members;
   const config = { celeriacScopeHeaders: ['tenant'], celeriacPassedHeaders: [] };
   const resetChain = async (chain: unknown) => {
@@ -56,7 +56,6 @@ function successionOf(known: Readonly<Record<string, Known>>, overrides: object 
   const ports = {
     config,
     store,
-    backend,
     members,
     resetChain,
     logger: keepingLogger(),
@@ -159,6 +158,14 @@ test('resuming an already resumed job continues the job that the first resume cr
   expect(done).toEqual(['claimed second']);
 });
 
+test.each<[string, Known, Known]>([
+  ['worker', { record: { resumedAs: 'second', isResumeSent: true } }, { record: { resumes: 'old', startedAt: null } }],
+  ['manager', { record: { resumedAs: 'second', isResumeSent: false } }, {}],
+])('a second resume waits for the successor that a %s of 1.4.6 has only named', async (_by, old, second) => {
+  const { succession } = successionOf({ old: { ...HELD, ...old }, second });
+  expect(await succession.of(resuming(), NOTHING)).toEqual({ kind: 'waits', forId: 'second' });
+});
+
 test('a rerun of a resumed job is an independent job, although it has the same metadata', async () => {
   const metadata = { resumed_from: 'old', resumed_at: '2026-01-02T03:04:05.678901' };
   const known = {
@@ -219,8 +226,7 @@ test('a resumed job starts with a warning if its chain cannot be reset', async (
 });
 
 test('a paused job is resumed even if its stored result cannot be decoded', async () => {
-  const metas = { key: (id: string) => id, read: () => Promise.reject(new Error('corrupt')) };
-  const { succession } = successionOf({ old: { ...HELD, meta: { status: 'paused' } } }, { backend: { metas } });
+  const { succession } = successionOf({ old: { ...HELD, meta: { status: 'paused' }, state: new Error('corrupt') } });
   expect(await succession.of(resuming(), NOTHING)).toEqual({ kind: 'starts', continues: ['old'] });
 });
 

@@ -1,0 +1,77 @@
+/** Deletes the locks of celery-once and celery-singleton on their Redis servers, for a worker or a job manager. */
+import { settingWithOrigin, type Config } from '../../../config/config.ts';
+import type { LogFields, Logger } from '../../../log.ts';
+import { parseRedisTarget, type RedisTarget } from '../../../redis/address/url.ts';
+import type { RedisPort } from '../../../redis/base/port.ts';
+import type { PythonLock } from '../../../tasks/options/feature-types.ts';
+import { withTimeout } from '../../../util/async/with-timeout.ts';
+
+export interface LockServersApp {
+  readonly config: Config;
+  readonly logger: Logger;
+  readonly broker: RedisPort;
+  /** Opens a Redis connection that is closed together with the app. */
+  connectTo(target: RedisTarget): RedisPort;
+}
+
+/** The lock of one call. A paused job stores it as JSON. */
+export interface HeldLock {
+  readonly library: PythonLock['library'];
+  /** One for each form in which Python's caller may have sent the arguments. */
+  readonly keys: readonly string[];
+  /** The task's name and id, for the log. */
+  readonly holder: string;
+}
+
+/**
+ * Maximum time a task waits for its lock to be released. The lock is still deleted later, once its Redis server is
+ * reachable.
+ */
+const MAX_WAIT_MS = 5_000;
+
+export class PythonLockServers {
+  readonly #app: LockServersApp;
+  /** The Redis server that stores each library's locks. Null means the broker. */
+  readonly #targets: Readonly<Record<PythonLock['library'], RedisTarget | null>>;
+  readonly #connections = new Map<RedisTarget, RedisPort>();
+
+  /** @throws ConfigError if a setting is invalid. */
+  constructor(app: LockServersApp) {
+    const { config } = app;
+    const { celeriacOnceUrl, celeriacSingletonUrl, resultBackend } = config;
+    const targetOf = (url: string | null, name: 'celeriac_once_url' | 'celeriac_singleton_url') =>
+      url === null ? null : parseRedisTarget(url, { setting: settingWithOrigin(config, name) });
+    // If no URL is set for its locks, celery-singleton stores them in the result backend, provided that is Redis
+    // (`Config.backend_url` in celery-singleton). Look for them in the same place.
+    const backendUrl = resultBackend?.startsWith('redis://') === true ? resultBackend : null;
+    this.#app = app;
+    this.#targets = {
+      'celery-once': targetOf(celeriacOnceUrl, 'celeriac_once_url'),
+      'celery-singleton': targetOf(celeriacSingletonUrl ?? backendUrl, 'celeriac_singleton_url'),
+    };
+  }
+
+  /** Logs an error instead of rejecting. @param lock - a `HeldLock` as JSON */
+  async release(lock: string, logFields?: LogFields): Promise<void> {
+    const { library, keys, holder } = JSON.parse(lock) as HeldLock;
+    const deleteKeys = async (): Promise<void> => {
+      for (const key of keys) await this.#redisOf(library).command('DEL', key);
+    };
+    const deleted = deleteKeys().catch((error: unknown) => {
+      this.#app.logger.error(unreleasedMessage({ library, holder }, error), logFields);
+    });
+    await withTimeout(MAX_WAIT_MS, deleted);
+  }
+
+  #redisOf(library: PythonLock['library']): RedisPort {
+    const target = this.#targets[library];
+    if (target === null) return this.#app.broker;
+    const redis = this.#connections.get(target) ?? this.#app.connectTo(target);
+    this.#connections.set(target, redis);
+    return redis;
+  }
+}
+
+export function unreleasedMessage({ library, holder }: Omit<HeldLock, 'keys'>, error: unknown): string {
+  return `Task ${holder}: its ${library} lock could not be released: ${String(error)}`;
+}

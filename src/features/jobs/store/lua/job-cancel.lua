@@ -1,0 +1,13 @@
+-- Cancels a job, so that it can no longer be started, paused or resumed. The pause flag stops a run that misses the revoke.
+--
+-- KEYS   as in action.lua
+-- ARGV   1 to 16 as in action.lua, 17 TTL in seconds of the flag
+-- Reply  'done' or 'changed'
+--- @include "features/jobs/store/lua/action.lua"
+
+if not is_current() then return 'changed' end
+write_status()
+redis.call('SET', FLAG, '1', 'EX', ARGV[17])
+-- A state that has changed is that of a run, whose worker stores REVOKED when it has stopped.
+if is_same_state() then write_state() end
+return 'done'

@@ -1,0 +1,122 @@
+/**
+ * Implements `pauseJob` and `cancelJob`. Each is decided by one write (features/jobs/store/access/actions.ts) to the job that
+ * carries on the work. Messages to workers and the ends of other tasks follow it.
+ */
+import type { Celeriac } from '../app/app.ts';
+import { untilApplied } from '../features/jobs/store/access/actions.ts';
+import { suspendedMessagesOf } from '../features/jobs/store/access/open-store.ts';
+import type { JobStore } from '../features/jobs/store/access/store.ts';
+import { wakeJob } from '../features/jobs/store/format/job-waiting.ts';
+import { isCancelled } from '../features/jobs/store/format/meta.ts';
+import { FIELD } from '../features/jobs/store/format/record.ts';
+import { FINAL_STATUSES, PAUSED } from '../features/jobs/store/format/status.ts';
+import { lastSuccessor } from '../features/jobs/store/resumes/current-job.ts';
+import { sleep } from '../util/async/sleep.ts';
+import type { JobFinalizer } from './endings.ts';
+import { isHalfCancelled, type Job } from './job.ts';
+import { indexJobs } from './python-resumes.ts';
+import type { Inspection, JobReader } from './reader.ts';
+import { conflict } from './resumption.ts';
+
+export interface StoppingPorts {
+  readonly app: Celeriac;
+  readonly store: JobStore;
+  readonly reader: JobReader;
+  readonly finalizer: JobFinalizer;
+  readonly getJob: (id: string) => Promise<Job>;
+}
+
+type Existing = Inspection & { readonly job: Job };
+
+/** Maximum wait for the outcome of a run that has ended. After that, its worker is assumed to be dead. */
+const ENDING_MS = 5000;
+const POLL_INTERVAL_MS = 10;
+
+export class Stopping {
+  readonly #ports: StoppingPorts;
+
+  constructor(ports: StoppingPorts) {
+    this.#ports = ports;
+  }
+
+  async pause(givenId: string): Promise<Job> {
+    const { app, store, reader, getJob } = this.#ports;
+    const id = await untilApplied(givenId, async () => {
+      const given = await reader.inspectExisting(givenId);
+      const isResumed = given.job.resumedAs !== null;
+      const current = isResumed ? await reader.inspect((await lastSuccessor(store, given.stored)).last.id) : given;
+      const { job } = current;
+      if (job?.status === 'resumed') return null;
+      if (job === null || FINAL_STATUSES.has(job.status)) throw conflict(given.job, 'paused');
+      const isSet = await store.actions.requestPause(current, job.taskName ?? '', current.statusWithFlag(true));
+      return isSet ? job.jobId : null;
+    });
+    // A worker shelves a suspended job only when its message comes back.
+    await wakeJob(suspendedMessagesOf(app), (await store.readOne(id)).record?.waiting);
+    return getJob(id);
+  }
+
+  cancel(id: string): Promise<Job> {
+    const { store, getJob } = this.#ports;
+    return untilApplied(id, async () => {
+      const found = await this.#inspectSettled(id);
+      const { job } = found;
+      if (job.status === 'completed' || (job.status === 'failed' && job.resumedAs === null)) return getJob(id);
+      if (job.status === 'cancelled' && isCancelComplete(found)) {
+        await store.cancelIfExpired(id);
+        return getJob(id);
+      }
+      if (job.resumedAs !== null) return this.#cancelSuccessor(found, job.resumedAs);
+      return (await store.actions.cancel(found)) ? this.#stop(found) : null;
+    });
+  }
+
+  /** Waits while a run is between its end and its outcome, because a cancel would come too late and could not say so. */
+  async #inspectSettled(id: string): Promise<Existing> {
+    for (const startMs = performance.now(); ; await sleep(POLL_INTERVAL_MS)) {
+      const found = await this.#ports.reader.inspectExisting(id);
+      const isEnding = found.job.worker !== null && found.fields.has(FIELD.endMark);
+      if (!isEnding || performance.now() - startMs > ENDING_MS) return found;
+    }
+  }
+
+  async #cancelSuccessor({ job, stored }: Existing, nextId: string): Promise<Job> {
+    const { store, reader, finalizer, getJob } = this.#ports;
+    const { jobId: id, status } = job;
+    if ((await reader.inspect(nextId)).job === null) {
+      // A successor can be named before it exists, and the cancel then keeps it from starting. Otherwise it has expired.
+      const isComing = status === 'failed' ? await store.hasProgress(nextId) : true;
+      if (isComing) await store.cancel(nextId).then(() => store.revokeChildren(nextId));
+      if (status !== 'failed') await finalizer.cancelStopped(id);
+      return getJob(id);
+    }
+    const next = await this.cancel(nextId);
+    if (next.status !== 'cancelled') return next;
+    if (status === 'failed') {
+      await store.forgetProgress(id);
+      return next;
+    }
+    // The id ends with its successor, but that may take until a worker has received the successor's message.
+    if (!isCancelled(stored.meta)) await store.cancel(id);
+    return getJob(id);
+  }
+
+  /** Completes a cancel that has just been written. If this process dies first, unfinished.ts does that. */
+  async #stop({ job, stored }: Existing): Promise<Job> {
+    const { finalizer, getJob } = this.#ports;
+    const { jobId: id } = job;
+    // A manager that has died in a resume has not sent the successor, which has the old job's chain and chord.
+    const isUnsent = !job.isSent && job.originalJobId !== null && job.startedAt === null;
+    const hasNoMessage = isUnsent || stored.record?.shelvedAt != null || job.state === PAUSED || job.isLostStopping;
+    await (hasNoMessage ? finalizer.cancelStopped(id) : finalizer.terminate(id));
+    const cancelled = await getJob(id);
+    await indexJobs(this.#ports, [cancelled]);
+    return cancelled;
+  }
+}
+
+/** Returns false for a job that is only revoked, whose run has yet to stop, or whose cancel was interrupted. */
+function isCancelComplete({ job, stored }: Existing): boolean {
+  const hasEnded = stored.record?.hasEnded === true || stored.meta?.completed_at != null;
+  return hasEnded && !isHalfCancelled(job, stored);
+}

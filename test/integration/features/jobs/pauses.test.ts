@@ -1,0 +1,188 @@
+/** What a pause keeps, what the cancel of a paused job releases, and a pause that a worker makes too late. */
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
+import { SHELVE } from '../../../../src/features/jobs/store/access/action-scripts.ts';
+import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
+import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
+import { deferred } from '../../../../src/util/async/deferred.ts';
+import { autoClose, useRedis } from '../../../support/fixture.ts';
+import { shelve } from '../../../support/job-writes.ts';
+import { calls, named, Proxy } from '../../../support/proxy.ts';
+import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { until } from '../../../support/until.ts';
+import { testWorker } from '../../../support/worker.ts';
+
+const ID = 'the-job';
+const LOCK = 'qo_import_file-a.csv';
+const redis = useRedis();
+let url: string;
+let manager: JobManager;
+
+function appAt(at: string, settings: object = {}): Celeriac {
+  const app = autoClose(new Celeriac('shop', { brokerUrl: at, resultBackend: at, ...settings }));
+  app.configure({ logger: keepingLogger() });
+  return app;
+}
+
+beforeEach(() => {
+  url = redis.freshDb();
+  // The manager lacks the task's definition.
+  manager = autoClose(new JobManager(appAt(url)));
+});
+
+async function work(run: (task: TaskContext) => Promise<unknown>, settings: object = {}, at = url) {
+  const app = appAt(at, settings);
+  const options = { bind: true, job: true, pythonLock: { library: 'celery-once', params: ['file'] } } as const;
+  app.task('import', options, (task, _file: string) => run(task));
+  const worker = testWorker(app);
+  await worker.start();
+  return worker;
+}
+
+const command = (...words: [string, ...string[]]) => manager.app.broker.command(...words);
+const create = () => manager.createJob('import', { jobId: ID, args: ['a.csv'] });
+const isShelved = () => until('the pause', async () => (await command('HEXISTS', keys.record(ID), 'held_at')) === 1);
+
+async function pauseItself(task: TaskContext): Promise<void> {
+  if (task.request.id === ID) await manager.pauseJob(ID);
+  await task.waitFor('go');
+}
+
+describe('a pause keeps the progress', () => {
+  const rows = { rows: 7 };
+
+  test.each<[string, (task: TaskContext) => Promise<unknown>]>([
+    ['of updateState', (task) => task.updateState({ state: 'PROGRESS', meta: rows })],
+    ['of a state with another name', (task) => task.updateState({ state: 'IMPORTING', meta: rows })],
+    [
+      'that updateState has reported after task.progress',
+      (task) => task.progress(1, 10).then(() => task.updateState({ state: 'PROGRESS', meta: rows })),
+    ],
+  ])('%s, for the manager and for Python', async (_which, report) => {
+    await work((task) => report(task).then(() => pauseItself(task)));
+    await create();
+    await isShelved();
+    expect((await manager.getJob(ID)).progress).toEqual(rows);
+    expect(await manager.app.asyncResult(ID).meta()).toMatchObject({ status: 'PAUSED', result: rows });
+  });
+});
+
+describe('with compressed results', () => {
+  const settings = { resultCompression: 'gzip' };
+
+  test('a job that reports progress without a break can be paused, resumed and cancelled', async () => {
+    await work(async (task) => {
+      for (let row = 0; ; row += 1) await task.progress(row, 1e9).then(() => task.pausePoint());
+    }, settings);
+    const compressing = autoClose(new JobManager(appAt(url, settings)));
+    const reports = (id: string) => until('progress', async () => (await manager.getJob(id)).state === 'PROGRESS');
+    await reports(await create());
+    await compressing.pauseJob(ID);
+    await isShelved();
+    expect(await manager.getJob(ID)).toMatchObject({ status: 'paused', state: 'PAUSED' });
+    const next = await compressing.resumeJob(ID);
+    await reports(next);
+    expect(await compressing.cancelJob(ID)).toMatchObject({ status: 'cancelled' });
+    await until('the end', async () => (await command('HGET', keys.record(next), 'ended_as')) === 'cancelled');
+    expect((await manager.getJob(next)).state).toBe('REVOKED');
+  });
+
+  test('a pause does not overwrite a success that is stored just before it', async () => {
+    const proxy = await Proxy.start(url);
+    await work(pauseItself, settings, proxy.url);
+    const shelving = proxy.hold('command', calls(SHELVE));
+    await create();
+    const held = await shelving;
+    await (await appAt(url, settings).backend()).store({ taskId: ID, state: 'SUCCESS', result: 1, traceback: null });
+    held.pass();
+    await isShelved();
+    expect(await manager.app.asyncResult(ID).get()).toBe(1);
+  });
+});
+
+test('a pause waits for the replicas', async () => {
+  const proxy = await Proxy.start(url);
+  const app = appAt(url, { resultBackend: proxy.url, celeriacWaitForReplicas: 1 });
+  await create();
+  const { store } = await autoClose(new JobManager(app)).parts();
+  proxy.fail(named('WAIT'));
+  await expect(shelve(store, ID)).rejects.toThrow('refused by the test');
+});
+
+test('a worker that has lost its lease does not shelve the job that another worker runs', async () => {
+  const proxy = await Proxy.start(url);
+  const [finish, starts] = [deferred<void>(), [] as string[]];
+  const run = async (task: TaskContext): Promise<string> => {
+    if (starts.push('start') === 1) await manager.pauseJob(ID);
+    await task.step('first', () => (starts.length > 1 ? finish.promise : undefined));
+    await task.pausePoint();
+    return 'done';
+  };
+  const lease = { celeriacLeaseSeconds: 2 };
+  await work(run, lease, proxy.url);
+  const shelving = proxy.hold('command', calls(SHELVE));
+  await create();
+  const held = await shelving;
+  const recover = proxy.stall();
+  expect(await manager.resumeJob(ID)).toBe(ID);
+  await work(run, lease);
+  await until('the other worker to take over', () => starts.length === 2);
+  // With a new request, the job has its flag again, as the first worker has seen it.
+  await manager.pauseJob(ID);
+  const refused = proxy.hold('reply', calls(SHELVE));
+  recover();
+  held.pass();
+  (await refused).pass();
+  await until('the first worker to rejoin', async () => (await command('ZCARD', new BrokerKeys().members)) === 2);
+  expect(await manager.getJob(ID)).toMatchObject({ status: 'running', isPauseRequested: true });
+  await manager.resumeJob(ID);
+  finish.resolve();
+  expect([await manager.app.asyncResult(ID).get(), starts.length]).toEqual(['done', 2]);
+});
+
+describe("a job's pythonLock", () => {
+  const isLocked = async (): Promise<boolean> => (await command('EXISTS', LOCK)) === 1;
+  const isReleased = () => until('the release', async () => !(await isLocked()));
+
+  async function paused() {
+    const worker = await work(pauseItself);
+    await command('SET', LOCK, '1');
+    await create();
+    await isShelved();
+    expect(await isLocked()).toBe(true);
+    return worker;
+  }
+
+  test('is released by the cancel of the paused job, without a worker, and only once', async () => {
+    await (await paused()).stop();
+    await manager.cancelJob(ID);
+    expect(await isLocked()).toBe(false);
+    await command('SET', LOCK, 'of a later call');
+    await manager.cancelJob(ID);
+    expect(await isLocked()).toBe(true);
+  });
+
+  test('is released by a revoke of the paused job', async () => {
+    await paused();
+    await manager.app.control.revoke(ID, { terminate: true });
+    await isReleased();
+  });
+
+  test('is released by the cancel of a job that is queued after a resume', async () => {
+    await (await paused()).stop();
+    await manager.cancelJob(await manager.resumeJob(ID));
+    await work(pauseItself);
+    await isReleased();
+  });
+
+  test('is released by a cancel that the job meets at a pause point', async () => {
+    await work(async (task) => {
+      await (await manager.parts()).store.cancel(ID);
+      await task.pausePoint();
+    });
+    await command('SET', LOCK, '1');
+    await create();
+    await isReleased();
+    expect((await manager.getJob(ID)).status).toBe('cancelled');
+  });
+});
