@@ -183,7 +183,8 @@ export class LimitGate {
     const { name, id, delivery, logFields } = request;
     if (!request.isAcknowledged && channel.hasLost(delivery)) {
       request.isFenced = true;
-      return this.#abort(request, 'another worker has taken over its message');
+      this.#abort(request, 'another worker has taken over its message');
+      return;
     }
     const keys = this.#readKeys(request, this.#rulesOf(request));
     // Until it has rejoined, an overdue worker does not know whether it was declared dead.
