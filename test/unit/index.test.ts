@@ -19,7 +19,7 @@ const TYPES = `
   CacheOptions CircuitBreaker CircuitBreakerOptions Session ThrottleOptions ProcessOptions ProcessResult PythonValue LoadPickleOptions CreateJobOptions Job JobError JobLogLine JobPage JobProgress JobQuery JobStatus
   HandledStep ResumeJobOptions JobStep JobWaiting StepOptions WaitForOptions CursorOptions CursorResult CursorSource BatchContext BatchOptions SnoozeOptions
   DeadLetter DeadLetterChoice DeadLetterPage DeadLetterQuery DeadLetters
-  PauseOptions PauseReport QueueStatus TaskPlace WaitOptions WaitingStep WaitsFor Whereabouts WhyOptions
+  PauseOptions PauseReport QueueStatus TaskPlace WaitOptions WaitingStep WaitsFor Whereabouts Blocker WhyOptions
   AnySignature FreezeOptions ResultBase RevokeOptions SignatureLike SignatureOptions StampOptions StampingVisitor Stamps TaskSignature TaskSignatureOptions
   ApplyOptions CommandHandler CommandOptions CommandWorker ConnectOptions EagerApplyOptions ExchangeOptions ExchangeType GetOptions LogFields LogOptions Logger Middleware QueueOptions Receiver Resource RetryOptions SendOptions SentValue
   Signal SignalPayload TaskHooks TaskLogger TaskOptions TaskRequest WireException WorkerInstance
