@@ -145,7 +145,10 @@ export class FileScheduler implements Scheduler {
   /** Renews the copies in Redis, which replace the defaults of a missing file. Returns false in an outage. */
   async #sync(): Promise<boolean> {
     const sync = async ({ entry, since }: PlannedEntry): Promise<void> => {
-      const copy = await this.#shared.sync({ ...entry, lastRunAt: since }, !this.#isProvisional);
+      // A copy has no changes. From the last run, a beat without the file would find a moved crontab due.
+      const change = this.#changes.get(entry.name);
+      const lastRunAt = change?.wasDue === false ? Math.max(since, change.at) : since;
+      const copy = await this.#shared.sync({ ...entry, lastRunAt }, !this.#isProvisional);
       if (this.#isProvisional && copy !== undefined) this.#replan(this.#withRuns(entry, copy), this.#now());
     };
     const failure = (await Promise.allSettled([...this.#plan.values()].map(sync))).find(
@@ -245,7 +248,10 @@ export class FileScheduler implements Scheduler {
 
   async #send(planned: PlannedEntry, run: Run, now: number): Promise<void> {
     const { entry, checkAt } = planned;
-    if (!(await this.#sender.send(entry, run))) return this.#postpone(planned, RETRY_SECONDS * 1000);
+    if (!(await this.#sender.send(entry, run))) {
+      this.#postpone(planned, RETRY_SECONDS * 1000);
+      return;
+    }
     this.#pending.delete(entry.name);
     // An inherited run keeps its time, so that it does not stand in for a run that became due while no beat was running.
     const lastRunAt = run.isInherited ? Math.min(run.at, now) : now;

@@ -3,7 +3,7 @@ import type { Envelope } from '../../protocol/envelope.ts';
 
 /** Returns the ids of the signatures in a body, if that is uncompressed JSON. */
 export function laterStepsOf({ body }: Envelope): string[] {
-  const text = Buffer.from(String(body), 'base64').toString();
+  const text = Buffer.from(body, 'base64').toString();
   return Array.from(text.matchAll(/"task_id": ?"([^"\\]+)"/gu), ([, id]) => id as string);
 }
 

@@ -134,6 +134,20 @@ describe('a beat without a file', () => {
     expect(counts).toEqual([0, 0, 0, 1, 1, 1, 2]);
   });
 
+  test('does not send a crontab that a beat with a file has moved to an earlier hour', async () => {
+    const file = newFile();
+    await (await start({ ...entry({ schedule: '0 13 * * *' }), ...file })).close();
+    now += HOUR;
+    await (await start({ ...entry({ schedule: '0 13 * * *' }), ...file })).close();
+    now += 23 * HOUR;
+    const moved = entry({ schedule: '0 9 * * *' });
+    const beats = [await start({ ...moved, ...file }), await start(moved)];
+    expect(await queued()).toBe(1);
+    now += 21 * HOUR;
+    await tick(...beats);
+    expect(await queued()).toBe(2);
+  });
+
   test('waits for Redis, also across a restart', async () => {
     const own = await startServer();
     await own.stop();

@@ -15,7 +15,7 @@ test('an idle worker obeys TERM within 10 seconds while its broker and its resul
     {
       app: join(import.meta.dirname, '../../fixtures/apps/relay.mjs'),
       settings,
-      args: ['-E', '-B', '-s', join(tempFolder(), 'runs')],
+      args: ['-P', 'prefork', '-c', '1', '-E', '-B', '-s', join(tempFolder(), 'runs')],
     },
   );
   // The task opens the connections for sends and results, and starts the lease thread.
