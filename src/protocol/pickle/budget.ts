@@ -22,7 +22,8 @@ export class Budget {
   /** @throws DecodeError if the budget is used up */
   spend(bytes: number, onWhat: 'objects' | 'copies'): void {
     this.#left -= bytes;
-    if (this.#left >= 0) return this.#memory.reserve(bytes);
+    this.#memory.reserve(bytes);
+    if (this.#left >= 0) return;
     throw new UnsupportedValueError(
       onWhat === 'copies'
         ? 'the pickle is too large when its shared values are written out'

@@ -126,7 +126,8 @@ class JsonParser {
       const code = this.#text.charCodeAt(this.#at);
       if (code !== COMMA && code !== CLOSE_ARRAY) this.#fail("',' or ']'");
       this.#at += 1;
-      if (code === CLOSE_ARRAY) return items;
+      // V8 gives a growing array room for 17 items, which is more than json-limits.ts has counted for a short one.
+      if (code === CLOSE_ARRAY) return items.length < 17 ? items.slice() : items;
       this.#skipSpace();
     }
   }

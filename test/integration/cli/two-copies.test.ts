@@ -111,6 +111,10 @@ describe.each(['async', 'prefork'])('with two copies in pool %s', (pool) => {
     await expect(run('fail')).rejects.toMatchObject({ excModule: 'shop.errors', excType: 'OutOfStock' });
   });
 
+  test('a name of celeriac_secret_names is masked in an error', async () => {
+    await expect(run('leak')).rejects.toThrow('refused iban=********');
+  });
+
   test('a checkpoint expires after celeriac_checkpoint_expires', async () => {
     const sent = await app.sendTask('save');
     await expect(sent.get({ timeout: 30 })).rejects.toThrow('none left');

@@ -22,7 +22,12 @@ const REQUEST = { method: 'POST', headers: { Authorization: `Basic ${TOKEN}` } }
 let api: Awaited<ReturnType<typeof startJobApi>>;
 let address: string;
 let log = '';
-const stream = new Writable({ write: (chunk, _encoding, done) => ((log += String(chunk)), done()) });
+const stream = new Writable({
+  write(chunk, _encoding, done) {
+    log += String(chunk);
+    done();
+  },
+});
 
 const THROWN: Record<string, () => unknown> = {
   cause: () => new Error('the API refused', { cause: REQUEST }),
@@ -39,7 +44,7 @@ const CLIENTS: Record<string, () => PromiseLike<unknown>> = {
 beforeAll(async () => {
   const http = createServer((_request, response) => response.end('ok')).listen(0, '127.0.0.1');
   await once(http, 'listening');
-  onCleanup(() => void http.close().closeAllConnections());
+  onCleanup(() => http.close().closeAllConnections());
   address = `http://127.0.0.1:${(http.address() as AddressInfo).port}/`;
   const resultAcceptContent = ['json', 'msgpack', 'yaml', 'pickle'];
   api = await startJobApi(server.freshDb(), { resultAcceptContent });

@@ -51,10 +51,10 @@ test('the copy of an error keeps its class and its other properties, and the ori
   const error = new ApiError('GET /?token=abc', { cause: { headers: { cookie: 'a=b' } } });
   const copy = withoutCredentials(error) as ApiError;
   expect(copy).toBeInstanceOf(ApiError);
-  expect([copy.message, copy.cause, { ...copy }]).toEqual([
+  expect([copy.message, copy.cause, Object.entries(copy)]).toEqual([
     `GET /?token=${STARS}`,
     { headers: { cookie: STARS } },
-    { status: 401 },
+    [['status', 401]],
   ]);
   expect(copy.stack).toBe(error.stack?.replace('=abc', `=${STARS}`));
   expect(error.cause).toEqual({ headers: { cookie: 'a=b' } });
