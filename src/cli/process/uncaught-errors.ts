@@ -10,6 +10,7 @@
  * restart opens again. The exception is a file that the garbage collector has closed. An error thrown in a bare
  * `queueMicrotask` callback counts as outside any task, because Node.js keeps no async context for it.
  */
+import { AsyncResource } from 'node:async_hooks';
 import type { RootLogger } from '../../log.ts';
 import { findCurrentTask, partsOf, type CoreContext } from '../../tasks/context/context.ts';
 import { onBehalfOf } from '../../tasks/context/on-behalf.ts';
@@ -23,7 +24,9 @@ export function handleUncaughtErrors(logger: RootLogger, worker?: Pick<CoreWorke
   surviveCollectedFiles(logger);
   const rejections = new WeakMap<Promise<unknown>, Rejection>();
   let exiting: Promise<void> | undefined;
-  const exit = async (): Promise<void> => {
+  // These leave the error's async context. The tasks that start or end in it would otherwise inherit its task and scope.
+  const failRun = AsyncResource.bind((task: CoreContext, error: unknown) => worker?.failRun(task, error));
+  const exit = AsyncResource.bind(async (): Promise<void> => {
     try {
       await worker?.beforeCrash();
       // Otherwise the line that explains the crash could be lost.
@@ -31,7 +34,7 @@ export function handleUncaughtErrors(logger: RootLogger, worker?: Pick<CoreWorke
     } finally {
       process.exit(1);
     }
-  };
+  });
   /** Returns the tasks that the error must fail. */
   const report = (what: string, error: unknown): readonly CoreContext[] => {
     if (isCollectedFile(error)) return [];
@@ -52,7 +55,7 @@ export function handleUncaughtErrors(logger: RootLogger, worker?: Pick<CoreWorke
     return isOfFileOrProgram(error) ? tasks.map(outermost) : [];
   };
   process.on('uncaughtException', (error) => {
-    for (const task of report('Uncaught exception', error)) worker?.failRun(task, error);
+    for (const task of report('Uncaught exception', error)) failRun(task, error);
   });
   process.on('unhandledRejection', (reason, promise) => {
     const rejection = { reason, isHandled: false };
