@@ -73,10 +73,11 @@ export class Stopping {
 
   /** Waits while a run is between its end and its outcome, because a cancel would come too late and could not say so. */
   async #inspectSettled(id: string): Promise<Existing> {
-    for (const startMs = performance.now(); ; await sleep(POLL_INTERVAL_MS)) {
+    for (const startMs = performance.now(); ;) {
       const found = await this.#ports.reader.inspectExisting(id);
       const isEnding = found.job.worker !== null && found.fields.has(FIELD.endMark);
       if (!isEnding || performance.now() - startMs > ENDING_MS) return found;
+      await sleep(POLL_INTERVAL_MS);
     }
   }
 
@@ -85,7 +86,7 @@ export class Stopping {
     const { jobId: id, status } = job;
     if ((await reader.inspect(nextId)).job === null) {
       // A successor can be named before it exists, and the cancel then keeps it from starting. Otherwise it has expired.
-      const isComing = status === 'failed' ? await store.hasProgress(nextId) : true;
+      const isComing = status !== 'failed' || (await store.hasProgress(nextId));
       if (isComing) await store.cancel(nextId).then(() => store.revokeChildren(nextId));
       if (status !== 'failed') await finalizer.cancelStopped(id);
       return getJob(id);

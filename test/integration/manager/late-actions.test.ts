@@ -3,7 +3,6 @@ import { beforeAll, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -29,9 +28,7 @@ beforeAll(async () => {
     return order;
   });
   app.task('held', { bind: true }, async (task) => {
-    const { promise, resolve } = deferred<void>();
-    gates.set(task.request.id, resolve);
-    await promise;
+    await new Promise<void>((resolve) => void gates.set(task.request.id, resolve));
     return 'done';
   });
   autoClose(await startTestWorker(app));

@@ -1,10 +1,10 @@
 /** What a pause keeps, what the cancel of a paused job releases, and a pause that a worker makes too late. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
-import { SHELVE } from '../../../../src/features/jobs/store/access/action-scripts.ts';
+import { CANCEL, SHELVE } from '../../../../src/features/jobs/store/access/action-scripts.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
+import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { shelve } from '../../../support/job-writes.ts';
 import { calls, named, Proxy } from '../../../support/proxy.ts';
@@ -111,7 +111,8 @@ test('a pause waits for the replicas', async () => {
 
 test('a worker that has lost its lease does not shelve the job that another worker runs', async () => {
   const proxy = await Proxy.start(url);
-  const [finish, starts] = [deferred<void>(), [] as string[]];
+  const finish: Deferred<void> = deferred();
+  const starts: string[] = [];
   const run = async (task: TaskContext): Promise<string> => {
     if (starts.push('start') === 1) await manager.pauseJob(ID);
     await task.step('first', () => (starts.length > 1 ? finish.promise : undefined));
@@ -138,6 +139,22 @@ test('a worker that has lost its lease does not shelve the job that another work
   await manager.resumeJob(ID);
   finish.resolve();
   expect([await manager.app.asyncResult(ID).get(), starts.length]).toEqual(['done', 2]);
+});
+
+test('a revoke leaves a paused job alone that is resumed while the worker acts on it', async () => {
+  const proxy = await Proxy.start(url);
+  await work(pauseItself, {}, proxy.url);
+  await create();
+  await isShelved();
+  const cancelling = proxy.hold('command', calls(CANCEL));
+  const revoking = manager.app.control.revoke(ID, { reply: true, limit: 1, timeout: 60 });
+  const held = await cancelling;
+  const next = await manager.resumeJob(ID);
+  held.pass();
+  await revoking;
+  expect(await manager.getJob(ID)).toMatchObject({ status: 'resumed', resumedAs: next });
+  await manager.sendToJob(ID, 'go');
+  await until('its end', async () => (await manager.getJob(ID)).status === 'completed');
 });
 
 describe("a job's pythonLock", () => {

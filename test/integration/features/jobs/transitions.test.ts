@@ -10,7 +10,7 @@ import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/forma
 import { FINAL_STATUSES } from '../../../../src/features/jobs/store/format/status.ts';
 import { SET_RUN_FIELDS } from '../../../../src/features/jobs/store/access/transition-scripts.ts';
 import { Celeriac, JobConflictError, JobManager, type Job, type JobStatus } from '../../../../src/index.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
+import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { calls, Proxy, type Matcher } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
@@ -79,8 +79,8 @@ class Trial {
   readonly stage: Stage;
   readonly rows: string[] = [];
   /** The job stops at these gates until they are opened, so that it cannot end by chance. */
-  readonly first = deferred<void>();
-  readonly last = deferred<void>();
+  readonly first: Deferred<void> = deferred();
+  readonly last: Deferred<void> = deferred();
   readonly ids = new Set<string>([this.id]);
   readonly accepted: Action[] = [];
   readonly cancelled: string[] = [];
@@ -306,9 +306,11 @@ async function interrupt(transition: Transition, index: number, action: Action):
   let acting: Promise<boolean>;
   try {
     ({ status } = await manager.getJob(trial.id));
-    const waits = deferred<void>();
+    const waits: Deferred<void> = deferred();
     let reads = 0;
-    onRead = () => void ((reads += 1) === READS_WHILE_WAITING && waits.resolve());
+    onRead = () => {
+      if ((reads += 1) === READS_WHILE_WAITING) waits.resolve();
+    };
     acting = trial.act(action);
     await Promise.race([acting, waits.promise]);
   } finally {
