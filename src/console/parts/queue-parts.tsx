@@ -144,7 +144,7 @@ export function QueueActions({ queues, on }: { queues: readonly Queue[]; on: str
                   <Count of={waitingIn(queue)} noun="message" href={waitingLink(queue.name, 'due')} /> in {queue.name}
                 </>
               ))}
-              . It cannot be undone.
+              . It cannot be undone. A job among them is cancelled, or fails and can be resumed if it has started.
             </>
           }
           run={run('purge', queues)}

@@ -21,10 +21,12 @@ const TYPING_PAUSE_MS = 400;
 
 const MANY_TEXT = 'The tasks run again from their start, under their ids and with their arguments.';
 
+export const isChordError = (exception: string | null): boolean =>
+  /^ChordError\(["']Dependency /u.test(exception ?? '');
+
 /** The body of a chord gets the error of its failed part without having run, and has no arguments to run with. */
 export const canRerun = ({ state, worker, exception }: Pick<Task, 'state' | 'worker' | 'exception'>): boolean =>
-  state === 'LOST' ||
-  (state === 'FAILURE' && (worker !== null || !/^ChordError\(["']Dependency /u.test(exception ?? '')));
+  state === 'LOST' || (state === 'FAILURE' && (worker !== null || !isChordError(exception)));
 
 /** Links the numbers of the tasks that were sent again, and of those that were refused. */
 function withLinks(result: ActionResult): Outcome {

@@ -1,10 +1,11 @@
 /** Buttons that revoke or reschedule tasks: one, a selection, or all that match a filter. */
 import { path, post } from '../api.ts';
-import type { ActionResult, Api } from '../documents.ts';
-import { count } from '../format.ts';
+import type { Api } from '../documents.ts';
+import { count, pluralize } from '../format.ts';
 import { link } from '../route.ts';
 import { Action, forEach, linked, type Outcome, type Values } from './action.tsx';
 import { linkToTasks } from './count.tsx';
+import type { Phrase } from './sentence.tsx';
 
 export type TaskSelection = { readonly ids: readonly string[] } | { readonly filter: Values };
 
@@ -19,6 +20,11 @@ export const isRevocable = (state: string): boolean =>
 const TIME_ZONE = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 const REVOKE_TEXT = 'Revoked tasks do not start. This cannot be undone.';
 
+const phraseOfRunning = (ids: readonly string[] = []): Phrase => ({
+  text: pluralize(ids.length, 'task'),
+  href: linkToTasks(ids),
+});
+
 export function Revoke({ choice, on, label = 'Revoke' }: { choice: TaskSelection; on: string; label?: string }) {
   return (
     <Action
@@ -32,7 +38,7 @@ export function Revoke({ choice, on, label = 'Revoke' }: { choice: TaskSelection
           ...choice,
           terminate: terminate !== undefined,
         });
-        return linked(result, linkToTasks(result.ids));
+        return linked({ ...result, links: [phraseOfRunning(result.running)] }, linkToTasks(result.ids));
       }}
     >
       <label class="check">
@@ -56,8 +62,9 @@ export function RevokeWaiting({ tasks, on }: { tasks: readonly { id: string; que
   const ids = [...new Set(idsOf(tasks))];
   const revoke = async (): Promise<Outcome> => {
     const body = { ids, ...(queue && other === undefined && { queue }) };
-    const { message, not_found: others } = await post<ActionResult & { not_found: string[] }>('waiting/revoke', body);
-    const links = [{ text: `${count(others.length)} of them`, href: linkToTasks(others) }];
+    const { message, not_found, running } = await post<Api<'RevokeWaitingResult'>>('waiting/revoke', body);
+    const others = not_found.filter((id) => !running?.includes(id));
+    const links = [phraseOfRunning(running), { text: `${count(others.length)} of them`, href: linkToTasks(others) }];
     return linked({ message, links }, linkToTasks(ids));
   };
   return <Action label="Revoke" on={on} href={linkToTasks(ids)} isDangerous asks={REVOKE_TEXT} run={revoke} />;

@@ -36,23 +36,22 @@ export function TaskTable({ tasks, empty }: { tasks: readonly Task[]; empty: Com
         { title: 'Worker', cell: ({ worker }) => worker ?? '–' },
         { title: 'Ran', kind: 'number', cell: ({ runtime }) => duration(runtime) },
         { title: 'Changed', kind: 'number', cell: ({ time }) => <RelativeTime time={time} /> },
-        {
-          title: 'Actions',
-          kind: 'end',
-          cell: (task) =>
-            canRerun(task) ? (
-              <Rerun task={task} on={labelOfTask(task)} />
-            ) : (
-              isRevocable(task.state) && (
-                <Menu on={labelOfTask(task)}>
-                  <Revoke choice={{ ids: [task.id] }} on={labelOfTask(task)} />
-                </Menu>
-              )
-            ),
-        },
+        { title: 'Actions', kind: 'end', cell: (task) => <TaskActions task={task} /> },
       ]}
     />
   );
+}
+
+type Actionable = Pick<Task, 'id' | 'name' | 'state' | 'worker' | 'exception' | 'args' | 'kwargs'>;
+
+export function TaskActions({ task }: { task: Actionable }) {
+  const on = labelOfTask(task);
+  if (canRerun(task)) return <Rerun task={task} on={on} />;
+  return isRevocable(task.state) ? (
+    <Menu on={on}>
+      <Revoke choice={{ ids: [task.id] }} on={on} />
+    </Menu>
+  ) : null;
 }
 
 function TaskName({ task: { id, name, steps } }: { task: Task }) {

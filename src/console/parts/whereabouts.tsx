@@ -20,8 +20,8 @@ interface ExplanationProps {
 
 /** Says where the task is and what it waits for. The header has its name and its outcome. */
 export function Explanation({ why, workflow, noun = 'task' }: ExplanationProps) {
-  const { task_id: id, task_name: name, summary, place, resumed_as, note } = why;
-  if (place === 'ended' && resumed_as === null)
+  const { task_id: id, task_name: name, summary, place, resumed_as, blocked_by, note } = why;
+  if (place === 'ended' && resumed_as === null && blocked_by === undefined)
     return note === null || why.reason === 'stored' ? null : (
       <p class="explanation">
         <Advice>{note}</Advice>
@@ -40,8 +40,8 @@ export function Explanation({ why, workflow, noun = 'task' }: ExplanationProps) 
 /** Returns the link that corresponds to the advice of `celeriac why`. */
 function nextStepOf(why: Whereabouts): ComponentChildren {
   const { task_id: id, waits_for: waitsFor, queue, worker, dead_letter, resumed_as } = why;
-  if (why.will_be_discarded !== null) return null;
-  if (resumed_as !== null) return <a href={link('jobs', resumed_as)}>Open the resumed job</a>;
+  if (why.will_be_discarded !== null || why.blocked_by !== undefined) return null;
+  if (resumed_as !== null) return <a href={link('jobs', resumed_as)}>Open that job</a>;
   if (dead_letter !== null) return <a href={link('dead-letters', { queue: queue ?? '' })}>Open the dead letters</a>;
   if (worker?.is_alive === false) return <a href={link('workers', worker.name)}>Open the worker</a>;
   switch (waitsFor?.kind) {

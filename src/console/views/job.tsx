@@ -13,13 +13,15 @@ import { isEmpty } from '../parts/task-link.tsx';
 import { Explanation, remediesOf, SEARCH_EVERY_MS } from '../parts/whereabouts.tsx';
 import { link, type Route } from '../route.ts';
 import { hasError } from '../step-rows.ts';
+import { TaskView } from './task.tsx';
 
 const LIVE_MS = 1000;
 const ARGUMENTS_EVERY_MS = 60_000;
 const LINKS_EVERY_MS = 10_000;
 const MAX_LOG_LINES = 200;
 
-export function JobView({ id }: Route) {
+export function JobView(route: Route) {
+  const { id } = route;
   const resource = useApi<Job>(path`jobs/${id}`, LIVE_MS);
   const job = resource.data;
   const given = useApi<Api<'ArgumentsDocument'>>(path`jobs/${id}/arguments`, ARGUMENTS_EVERY_MS, job?.status).data;
@@ -28,10 +30,13 @@ export function JobView({ id }: Route) {
   const links = useApi<Api<'JobLinksDocument'>>(path`jobs/${id}/links`, LINKS_EVERY_MS, children).data;
   const checkpoint = useApi<Api<'CheckpointDocument'>>(path`jobs/${id}/checkpoint`, 3 * LIVE_MS, job?.status);
   const log = useApi<Api<'LogDocument'>>(`${path`jobs/${id}/logs`}?tail=${MAX_LOG_LINES + 1}`, 2 * LIVE_MS);
+  // A later task of a chain is no job until it is sent, but can inherit a failure.
+  const mayBeUnsent = resource.error?.status === 404 || (job?.status === 'failed' && job.created_at === null);
   // The answer names queues, workers and the tasks of others, which the role `user` may not see.
-  const asksWhy = useContext(Caller).role !== 'user' && job !== undefined && needsWorker(job);
+  const asksWhy = useContext(Caller).role !== 'user' && (mayBeUnsent || (job !== undefined && needsWorker(job)));
   const search = useApi<Whereabouts>(asksWhy ? path`tasks/${id}/why` : null, SEARCH_EVERY_MS, job?.status);
-  const why = search.isStale ? undefined : search.data;
+  if (search.data?.blocked_by) return <TaskView {...route} />;
+  const why = search.isStale || mayBeUnsent ? undefined : search.data;
   if (job === undefined)
     return (
       <Page title="Job">

@@ -3,6 +3,7 @@ import { path, useApi } from '../api.ts';
 import type { Api, Job, Task, Whereabouts } from '../documents.ts';
 import { pluralize } from '../format.ts';
 import { Card, Code, DetailList, Loaded, Page, State, Unknown } from '../parts/basics.tsx';
+import { Blocker } from '../parts/blocker.tsx';
 import { Canvas } from '../parts/canvas.tsx';
 import { linkToTasks } from '../parts/count.tsx';
 import { Unknowns } from '../parts/coverage.tsx';
@@ -10,7 +11,7 @@ import { canResume, Restart, Resume } from '../parts/job-actions.tsx';
 import { successorSentences } from '../parts/job-parts.tsx';
 import { Menu } from '../parts/menu.tsx';
 import { QueueLink } from '../parts/queue-parts.tsx';
-import { canRerun, Rerun } from '../parts/rerun-actions.tsx';
+import { canRerun, isChordError, Rerun } from '../parts/rerun-actions.tsx';
 import { Scope } from '../parts/scope.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { Sentence } from '../parts/sentence.tsx';
@@ -38,13 +39,17 @@ export function TaskView({ id }: Route) {
   const related = useApi<Api<'WorkflowDocument'>>(searchRoute('workflow'), SEARCH_EVERY_MS, state);
   const workflow = related.data;
   const drawn = workflow?.tasks.find((each) => each.id === id);
-  const isUnsent = drawn?.is_sent === false;
+  const isUnsent = drawn?.is_sent === false || why.data?.blocked_by !== undefined;
   // One search answers before the other. Until both have, the graph must not contradict the state above it.
   const isOutdated = (why.isStale || related.isStale) && drawn !== undefined && drawn.state !== state;
   const knownName = task?.name ?? why.data?.task_name ?? drawn?.name ?? null;
   const name = knownName ?? 'Task';
   const queue = task?.queue ?? why.data?.queue ?? null;
-  const exception = state === 'SUCCESS' ? null : (task?.exception ?? why.data?.exception ?? null);
+  const blocker = why.data?.blocked_by;
+  const hasChordFailed = isChordError(why.data?.exception ?? null);
+  const isExplained = why.data?.waits_for?.kind === 'chord' || (blocker !== undefined && !hasChordFailed);
+  // A task that has not run has only a copy of its blocker's error.
+  const exception = state === 'SUCCESS' || blocker ? null : (task?.exception ?? why.data?.exception ?? null);
   const isLostPart =
     state === 'LOST' &&
     workflow?.chords.some(({ group_id, size }) => group_id === drawn?.group_id && size !== null) === true;
@@ -92,6 +97,7 @@ export function TaskView({ id }: Route) {
           <a href={link('jobs', id)}>Open the job</a>
         </p>
       )}
+      {blocker && <Blocker key={blocker.task_id} of={blocker} isFinal={hasChordFailed} />}
       {isLostPart && <p class="hint">{LOST_PART_ADVICE}</p>}
       {(!isUnsent || Boolean(task?.steps.length)) && (
         <Card title="Timeline">
@@ -109,7 +115,7 @@ export function TaskView({ id }: Route) {
         (workflow.tasks.length > 1 || workflow.chords.length > 0 || drawn?.has_failed_chord) && (
           <Card title="Canvas" aside={isOutdated && <span class="quiet loading">Updating…</span>}>
             <div class={isOutdated ? 'outdated' : undefined}>
-              <Workflow workflow={workflow} current={id} isExplained={why.data?.waits_for?.kind === 'chord'} />
+              <Workflow workflow={workflow} current={id} isExplained={isExplained} />
             </div>
           </Card>
         )}
@@ -148,6 +154,7 @@ interface Situation {
 
 /** Returns the actions that apply to the task, the main one first. */
 function actionsOf({ id, name, state, queue, task, job, why, isLostPart }: Situation): ComponentChildren[] {
+  if (state === 'FAILURE' && why?.blocked_by) return [];
   if (job?.status === 'failed')
     return (canResume(job) ? [Resume, Restart] : [Restart]).map((Again) => <Again jobs={[job]} on={name} />);
   if (state === 'LOST' && task === undefined) return [];

@@ -588,7 +588,9 @@ export const RerunResult = ActionResult.extend({
   ),
 });
 
-export const RevokeResult = ActionResult.extend({ ids: z.array(z.string()).describe('The revoked tasks') });
+const running = z.array(z.string()).optional().describe('Those of the tasks that are running and go on, if any');
+export const RevokeResult = ActionResult.extend({ ids: z.array(z.string()).describe('The revoked tasks'), running });
+export const RevokeWaitingResult = ActionResult.extend({ not_found: z.array(z.string()), running });
 
 const Queue = z.object({
   name: z.string(),

@@ -1,7 +1,7 @@
 /** The console shows what is true of a job, and each of its buttons does what it says. With a Python worker and Celery's beat. */
 import { afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import type { Locator, Page } from 'playwright-core';
-import { Celeriac, RedBeat, type Job, type JobManager } from '../../../src/index.ts';
+import { Celeriac, chain, RedBeat, type Job, type JobManager } from '../../../src/index.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
@@ -43,6 +43,11 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
         if (declined.has(name)) throw new RangeError(`order ${name} has no address`);
         return 1;
       });
+    });
+    app.task('label', async (name: string) => {
+      await gate(name).promise;
+      if (declined.has(name)) throw new RangeError(`no paper for ${name}`);
+      return 1;
     });
     app.task('refund', { bind: true, job: true }, (task) => task.waitFor('approval'));
     app.task('invoice', { bind: true, job: true }, (task) =>
@@ -277,5 +282,65 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     await operator.button('Close').click();
     await operator.open('jobs/c3');
     await operator.act('Restart', 'The job order c3 was restarted.', yes);
+  });
+
+  test('a revoke without terminate says that the running task goes on, and links to it', async () => {
+    const sent = await app.sendTask('label', { args: ['revoked'], taskId: 'printing' });
+    await operator.open('tasks/printing');
+    await showsState('started');
+    await operator.choose('Revoke');
+    await page.locator('dialog [type=submit]').click();
+    await operator.sees('1 task revoked. 1 task is already running, and goes on unless you terminate it.');
+    expect(await page.locator('.notice a[href="#/tasks/printing"]').count()).toBe(2);
+    gate('revoked').resolve();
+    await until('its success', async () => (await sent.state()) === 'SUCCESS');
+  });
+
+  describe('on the page of the last task of a chain, which Python runs', () => {
+    const blocker = (): Locator => page.locator('.card', { has: page.getByRole('heading', { name: 'Held up by' }) });
+    const sendChain = (first: string, id: string) =>
+      chain(
+        app.signature(first, { args: [id] }).set({ taskId: id }),
+        app.signature('echo'),
+        app.signature('tasks.add', { args: [2] }).set({ taskId: `${id}-end`, queue: 'legacy' }),
+      ).applyAsync();
+    const lastResult = (id: string): Promise<unknown> => app.asyncResult(`${id}-end`).get({ timeout: 60 });
+
+    test('an admin pauses and resumes the job that holds it up', async () => {
+      await sendChain('order', 'first');
+      await operator.open('jobs/first-end');
+      await operator.sees(/it is held up by job order\[first\], which is running/u);
+      await operator.act('Pause: order first', 'stops at its next pause point');
+      gate('first').resolve();
+      await operator.sees(/it is held up by job order\[first\], which is paused/u);
+      expect(await blocker().getByRole('link').getAttribute('href')).toBe('#/jobs/first');
+      await operator.inspect();
+      await operator.act('Resume: order first', 'keeps its finished steps');
+      expect(await lastResult('first')).toBe(3);
+    });
+
+    test.each([
+      ['job', 'order', 'jobs', 'Resume', 'keeps its finished steps', undefined],
+      ['task', 'label', 'tasks', 'Run again', '1 task sent again.', yes],
+    ])(
+      'the error is that of the failed %s, which an admin continues',
+      async (id, name, view, action, notice, answer) => {
+        declined.add(id);
+        gate(id).resolve();
+        await sendChain(name, id);
+        await expect(lastResult(id)).rejects.toThrow(id);
+        await until('the kept failure', async () => (await app.history.get(id))?.state === 'FAILURE');
+        await operator.open(`${view}/${id}-end`);
+        await operator.sees(
+          `This task has not run, and has the state FAILURE only because of ${id} ${name}[${id}], which has failed: `,
+        );
+        expect(await page.locator('.explanation .bad').count()).toBe(0);
+        expect(await offered()).toEqual([]);
+        await operator.inspect();
+        declined.delete(id);
+        await operator.act(`${action}: ${name} ${id}`, notice, answer);
+        expect(await lastResult(id)).toBe(3);
+      },
+    );
   });
 });

@@ -142,7 +142,11 @@ export const HISTORY_OPERATIONS = [
       }
       const running = terminate || ids.length === 0 ? [] : await app.history.runningAmong(ids);
       const notice = running.length === 0 ? '' : ` ${describeRunning(running)}`;
-      return { message: `${pluralize(ids.length, 'task')} revoked.${notice}`, ids };
+      return {
+        message: `${pluralize(ids.length, 'task')} revoked.${notice}`,
+        ids,
+        ...(running.length > 0 && { running }),
+      };
     },
   }),
 ];

@@ -68,10 +68,10 @@ export const WAITING_OPERATIONS = [
     path: '/waiting/revoke',
     summary: 'Revoke waiting tasks, also for workers that start later',
     input: z.strictObject({ ids: z.array(text).min(1).max(1000), queue: queueHint }),
-    output: documents.ActionResult.extend({ not_found: z.array(z.string()) }),
+    output: documents.RevokeWaitingResult,
     async handle({ app, input: { ids, queue } }) {
       const report = await app.history.revokeWaiting(ids, { queue });
-      return { message: describeRevoke(report), notFound: report.notFound };
+      return { ...report, message: describeRevoke(report) };
     },
   }),
   operation({
