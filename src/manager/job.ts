@@ -97,6 +97,8 @@ export interface Job {
    * True if a pause was requested but the job is still running. It stops when its task next checks for a pause request.
    */
   readonly isPauseRequested: boolean;
+  /** Set if that request cannot be withdrawn, as when the job's message was acknowledged before its run. */
+  readonly isPauseFinal?: true;
   /** Node name of the worker that is running the job. */
   readonly worker: string | null;
   /** False if the process that created the job has not sent its message yet, or crashed before sending it. @internal */
@@ -135,6 +137,7 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
   const problems =
     task instanceof Error ? [...stored.problems, { key: 'result', message: task.message }] : stored.problems;
   const isFinal = FINAL_STATUSES.has(status);
+  const isPauseRequested = status === 'running' && (stored.isFlagged || meta?.paused === true);
   return {
     jobId: id,
     taskName: textOrNull(meta?.task_name) ?? textOrNull(taskMeta?.extra['name']),
@@ -162,7 +165,8 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
     resumedAs: record?.resumedAs ?? null,
     ...(record?.restarts === true && { replacedByRestart: true }),
     restartedAs: record?.restartedAs ?? null,
-    isPauseRequested: status === 'running' && (stored.isFlagged || meta?.paused === true),
+    isPauseRequested,
+    ...(isPauseRequested && !canWithdrawPause(stored) && { isPauseFinal: true }),
     worker: status === 'running' ? (record?.worker ?? null) : null,
     isSent: record?.isSent ?? true,
     isResumeSent: record?.isResumeSent === true,
@@ -203,6 +207,17 @@ export function isHalfCancelled(job: Job, { record }: StoredJob): boolean {
 /** Returns a notice if the job that a cancel has returned had ended before it. */
 export function lateCancelNotice({ jobId, status }: Job): string | undefined {
   return status === 'cancelled' ? undefined : `Job ${jobId} had already ${status}, so the cancel changed nothing.`;
+}
+
+/**
+ * True if a running job's pause request can be undone just by clearing its pause flag in Redis.
+ * - It cannot if an older Python manager also set `meta.paused`.
+ * - On a celeriac worker it requires `acksLate`. A worker that has already seen the flag stops the task anyway, so the
+ *   message must still be unacknowledged to be redelivered.
+ * - On a Python worker (no `instance`) it always can, because that worker checks only the flag.
+ */
+export function canWithdrawPause({ isFlagged, meta, record }: StoredJob): boolean {
+  return isFlagged && meta?.paused !== true && (record?.acksLate === true || record?.instance == null);
 }
 
 /** True for any non-empty string, because Python applications can choose job ids of any format and length. */

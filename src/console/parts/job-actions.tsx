@@ -21,7 +21,7 @@ export const canResume = ({ status, resumed_as, restarted_as }: Job): boolean =>
   status === 'paused' || (status === 'failed' && resumed_as === null && restarted_as === null);
 
 const canPause = (job: Job): boolean => isActive(job) && !job.pause_requested;
-const canWithdraw = ({ pause_requested }: Job): boolean => pause_requested;
+const canWithdraw = ({ pause_requested, is_pause_final }: Job): boolean => pause_requested && !is_pause_final;
 const canRestart = (job: Job): boolean => !isActive(job) && job.status !== 'resumed';
 const canCancel = (job: Job): boolean => isActive(job) || job.status === 'paused';
 

@@ -28,7 +28,11 @@ export function TaskTable({ tasks, empty }: { tasks: readonly Task[]; empty: Com
           cell: (task) => (
             <>
               <Scope of={task.scope} />
-              {task.exception === null ? task.note : <code class="bad">{task.exception}</code>}{' '}
+              {task.exception === null || task.state === 'RESUMED' ? (
+                task.note
+              ) : (
+                <code class="bad">{task.exception}</code>
+              )}{' '}
               <code class="quiet">{argumentsOf(task)}</code>
             </>
           ),

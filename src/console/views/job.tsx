@@ -134,6 +134,7 @@ function Situation({ job, hasSavedNothing }: { job: Job; hasSavedNothing: boolea
     status === 'pending' && 'It waits for a worker to start it.',
     status === 'scheduled' && eta !== null && `It starts at ${absolute(eta)}.`,
     pause_requested && 'A pause is requested. It stops at its next pause point.',
+    job.is_pause_final && 'The request cannot be withdrawn, but you can resume the job once it has stopped.',
     canResume(job) && advice,
     ...successorSentences(job),
   ].filter(Boolean);

@@ -156,12 +156,10 @@ function Present({ queues, workers }: { queues: Queue[] | undefined; workers: Wo
         of={workers && sum(workers.map(({ running }) => running))}
         href={link('running')}
       />
-      <Steady>
-        {approvals > 0 && (
-          <CountFigure label="Jobs that wait for a value" of={approvals} href={link('jobs', { waits_for: 'value' })} />
-        )}
-      </Steady>
       <Memory />
+      <Steady>
+        {approvals > 0 && <CountFigure label="Approvals" of={approvals} href={link('jobs', { waits_for: 'value' })} />}
+      </Steady>
     </div>
   );
 }

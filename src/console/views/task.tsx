@@ -99,7 +99,7 @@ export function TaskView({ id }: Route) {
       )}
       {blocker && <Blocker key={blocker.task_id} of={blocker} isFinal={hasChordFailed} />}
       {isLostPart && <p class="hint">{LOST_PART_ADVICE}</p>}
-      {(!isUnsent || Boolean(task?.steps.length)) && (
+      {(!isUnsent || task?.steps.some(({ is_derived }) => !(blocker && is_derived))) && (
         <Card title="Timeline">
           {recorded.error?.status === 404 || task?.steps.length === 0 ? (
             <p class="empty">
@@ -130,7 +130,7 @@ export function TaskView({ id }: Route) {
       >
         <Details id={id} task={task} why={why.data} isUnsent={isUnsent} />
       </Card>
-      {task?.traceback && (
+      {task?.traceback && !blocker && (
         <Card title="Traceback">
           <Code>{task.traceback}</Code>
         </Card>

@@ -98,6 +98,7 @@ export const JobDocument = z
         'After creating a job: why it may never run. After resume and restart: what of its canvas will not go on. After a cancel: that it came too late',
       ),
     pause_requested: from('isPauseRequested', z.boolean()),
+    is_pause_final: z.literal(true).optional().describe('Set if a resume cannot withdraw that request'),
     worker: nullableString,
     problems: z.array(z.object({ key: z.string(), message: z.string() })),
   })

@@ -2,13 +2,14 @@
 import { afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import type { Locator, Page } from 'playwright-core';
 import { Celeriac, chain, RedBeat, type Job, type JobManager } from '../../../src/index.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
+import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { untilRecording } from '../../support/history.ts';
 import { API_KEYS, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { startPythonBeat, startPythonWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
+import { releaseTest } from '../../support/release-run.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
@@ -22,12 +23,16 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
   let jobs: JobManager;
   let operator: Operator;
   let page: Page;
-  const gates = new Map<string, ReturnType<typeof deferred<void>>>();
+  const gates = new Map<string, Deferred<void>>();
   const charged: string[] = [];
   const declined = new Set<string>();
 
   /** Holds the runs with this name until it is resolved. */
-  const gate = (name: string) => gates.get(name) ?? gates.set(name, deferred<void>()).get(name)!;
+  function gate(name: string): Deferred<void> {
+    const known = gates.get(name) ?? deferred();
+    gates.set(name, known);
+    return known;
+  }
 
   beforeAll(async () => {
     broker = redis.freshDb();
@@ -44,11 +49,16 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
         return 1;
       });
     });
-    app.task('label', async (name: string) => {
+    app.task('label', { acksLate: false }, async (name: string) => {
       await gate(name).promise;
       if (declined.has(name)) throw new RangeError(`no paper for ${name}`);
       return 1;
     });
+    app.task('post', { deadLetterQueue: 'failed' }, (name: string) => {
+      if (declined.has(name)) throw new RangeError('no stamp');
+      return name;
+    });
+    app.task('mail', () => (declined.has('mail') ? Promise.reject(new RangeError('the server is down')) : null));
     app.task('refund', { bind: true, job: true }, (task) => task.waitFor('approval'));
     app.task('invoice', { bind: true, job: true }, (task) =>
       task.call('print', app.signature('echo', { args: [1] }).set({ queue: 'printer' })),
@@ -156,6 +166,16 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     expect((await jobs.getJob('slow')).resumedAs).toBeNull();
   });
 
+  test('the withdrawal of a pause is not offered for a job whose message is acknowledged', async () => {
+    await jobs.createJob('label', { jobId: 'early', args: ['early'] });
+    await untilStatus('early', 'running');
+    await jobs.pauseJob('early');
+    await operator.open('jobs/early');
+    await operator.sees('The request cannot be withdrawn');
+    expect(await offered()).toEqual(['Cancel']);
+    await expect(jobs.resumeJob('early')).rejects.toThrow('it was asked to pause, and has not stopped');
+  });
+
   test('a pending job says why it waits, and offers the remedy', async () => {
     await jobs.createJob('echo', { jobId: 'nowhere', args: [1], queue: 'typo' });
     await operator.open('jobs/nowhere');
@@ -193,9 +213,9 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
       await operator.sees('5', operator.row('Queues', 'refunds').locator('[data-title="Scheduled or suspended"]'));
       await operator.inspect();
       await operator.open();
-      await operator.sees('Jobs that wait for a value 3');
+      await operator.sees('Approvals 3');
       await operator.inspect();
-      await operator.follow('Jobs that wait for a value 3');
+      await operator.follow('Approvals 3');
       await operator.row('Jobs', 'r1').waitFor();
       expect(await operator.row('Jobs', 'refund').count()).toBe(3);
     });
@@ -219,7 +239,7 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
       expect(await offered()).toEqual(['Resume the queue', 'Pause', 'Cancel']);
       await operator.inspect();
       await operator.open();
-      await operator.follow('Jobs that wait for a value 1');
+      await operator.follow('Approvals 1');
       await operator.row('Jobs', 'r3').waitFor();
       expect(await operator.row('Jobs', 'refund').count()).toBe(1);
       await app.control.resumeQueue('refunds');
@@ -296,6 +316,67 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     await until('its success', async () => (await sent.state()) === 'SUCCESS');
   });
 
+  test('a purge cancels a queued job, and spares a task that is due tomorrow', async () => {
+    await app.control.pauseQueue('orders');
+    await jobs.createJob('echo', { jobId: 'purged', args: [1], queue: 'orders' });
+    await app.sendTask('echo', { args: [1], queue: 'orders', countdown: 86_400, taskId: 'tomorrow' });
+    await operator.open('queues/orders');
+    await operator.row('Waiting tasks', /scheduled.*tomorrow/su).waitFor();
+    await operator.act('Purge: orders', '1 message deleted from orders.', (dialog) =>
+      operator.sees('1 message in orders. It cannot be undone. A job among them is cancelled', dialog),
+    );
+    await operator.open('jobs/purged');
+    await showsState('cancelled');
+    expect(await offered()).toEqual(['Restart']);
+    await operator.open('waiting?queue=orders');
+    await operator.row('Waiting tasks', /scheduled.*tomorrow/su).waitFor();
+  });
+
+  test.each([
+    ['Resume', 'resumed', undefined],
+    ['Restart', 'restarted', yes],
+  ])('a failed job leaves the errors after "%s"', async (action, verb, answer) => {
+    const id = `e-${verb.slice(0, 6)}`;
+    await failedOrder(id);
+    await operator.open(`errors?search=${id}`);
+    await operator.row('Errors', `order ${id} has no address`).waitFor();
+    await operator.open(`jobs/${id}`);
+    await operator.act(action, `The job order ${id}`, answer);
+    await showsState('completed');
+    await operator.open(`tasks?search=${id}`);
+    await operator.row('Tasks', `was ${verb} as another job`).waitFor();
+    expect(await operator.action('Run again').count()).toBe(0);
+    await operator.open(`errors?search=${id}`);
+    await operator.sees(/^No failure/u);
+  });
+
+  releaseTest('the overview stops asking for reruns once they have succeeded', async () => {
+    declined.add('mail');
+    for (let at = 0; at < 6; at += 1) await app.sendTask('mail');
+    await until('the failures', async () => (await app.history.list({ name: 'mail', state: 'FAILURE' })).total === 6);
+    await operator.open();
+    const advice = await operator.condition('Task mail fails');
+    declined.delete('mail');
+    await operator.open('errors?name=mail');
+    await operator.act('Run all again: 6 tasks', '6 tasks sent again.', yes);
+    await operator.open();
+    await operator.sees(/problems? needs? attention|No problems found/u);
+    await advice.waitFor({ state: 'detached' });
+  });
+
+  test('a dead letter leaves the errors once it is sent again', async () => {
+    declined.add('letter');
+    const sent = await app.sendTask('post', { args: ['letter'] });
+    await operator.open('errors?name=post');
+    await operator.row('Errors', 'no stamp').waitFor();
+    declined.delete('letter');
+    await operator.open('dead-letters');
+    await operator.act('Send again: post', /^1 message/u, yes);
+    expect(await sent.get({ timeout: 60 })).toBe('letter');
+    await operator.open('errors?name=post');
+    await operator.sees(/^No failure/u);
+  });
+
   describe('on the page of the last task of a chain, which Python runs', () => {
     const blocker = (): Locator => page.locator('.card', { has: page.getByRole('heading', { name: 'Held up by' }) });
     const sendChain = (first: string, id: string) =>
@@ -334,7 +415,7 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
         await operator.sees(
           `This task has not run, and has the state FAILURE only because of ${id} ${name}[${id}], which has failed: `,
         );
-        expect(await page.locator('.explanation .bad').count()).toBe(0);
+        expect(await page.locator('.explanation .bad, .timeline').count()).toBe(0);
         expect(await offered()).toEqual([]);
         await operator.inspect();
         declined.delete(id);
