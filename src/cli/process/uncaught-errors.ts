@@ -15,13 +15,14 @@ import type { RootLogger } from '../../log.ts';
 import { findCurrentTask, partsOf, type CoreContext } from '../../tasks/context/context.ts';
 import { onBehalfOf } from '../../tasks/context/on-behalf.ts';
 import { noteRejection, type Rejection } from '../../tasks/context/unhandled-rejections.ts';
-import { readSafely } from '../../tasks/outcome/failure.ts';
 import { flushTelemetry } from '../../tasks/tracing/flush.ts';
 import { isCollectedFile, surviveCollectedFiles } from '../../worker/pool/base/collected-files.ts';
 import type { CoreWorker } from '../../worker/worker.ts';
+import { isOfFileOrProgram, watchProgramInputs } from './file-or-program-errors.ts';
 
 export function handleUncaughtErrors(logger: RootLogger, worker?: Pick<CoreWorker, 'failRun' | 'beforeCrash'>): void {
   surviveCollectedFiles(logger);
+  watchProgramInputs();
   const rejections = new WeakMap<Promise<unknown>, Rejection>();
   let exiting: Promise<void> | undefined;
   // These leave the error's async context. The tasks that start or end in it would otherwise inherit its task and scope.
@@ -77,15 +78,4 @@ function responsibleTasks(): readonly CoreContext[] {
 function outermost(task: CoreContext): CoreContext {
   const { caller } = partsOf(task);
   return caller === undefined ? task : outermost(caller);
-}
-
-/**
- * A file's error begins with its code, as in "ENOSPC: no space left on device, write". A socket's begins with the system
- * call, as in "write EPIPE". A program has either not started, or `exec` reports its failure with its command.
- */
-function isOfFileOrProgram(error: unknown): boolean {
-  const [code, syscall, message, cmd] = ['code', 'syscall', 'message', 'cmd'].map((name) => readSafely(error, name));
-  if (typeof syscall !== 'string' || typeof code !== 'string' || typeof message !== 'string')
-    return typeof cmd === 'string';
-  return syscall.startsWith('spawn') || message.startsWith(`${code}: `);
 }

@@ -36,6 +36,11 @@ describe('an error that a task leaves behind', () => {
     ['a read of a file', 'directory', /^Error: EISDIR.*read/u],
     ['a program that does not start', 'spawn', /^Error: spawn .* ENOENT/u],
     ['a program that fails', 'exec', /^Error: Command failed/u],
+    ['a synchronous program in a callback', 'execSync', /^Error: Command failed/u],
+    ["a program's input", 'input', /^Error: write E(?:PIPE|CONNRESET)/u],
+    ['a stream of zlib', 'gunzip', /^Error: incorrect header check/u],
+    ['a stream of Brotli', 'brotli', /^Error: Decompression failed/u],
+    ['a copy of a file', 'copy', /src and dest cannot be the same/u],
     ['a write that is never awaited', 'unawaited', /^Error: ENOENT.*open/u],
   ])('fails it if it is that of %s, also in a direct call or a batch', async (_, mistake, message) => {
     for (const name of ['careless', 'calls-careless', 'careless-batch'])
@@ -44,6 +49,7 @@ describe('an error that a task leaves behind', () => {
 
   test.each([
     ['is that of a socket', 'socket'],
+    ['is that of a write to a socket', 'closed socket'],
     ['is any other', 'other'],
     ['is a rejection that it handles later', 'awaited later'],
   ])('is only logged if it %s', async (_, mistake) => {

@@ -1,0 +1,34 @@
+/** Tells the errors of files and programs from others, such as those of a connection that several tasks share. */
+import type { ChildProcess } from 'node:child_process';
+import { subscribe } from 'node:diagnostics_channel';
+import { errorMonitor } from 'node:events';
+import { readSafely } from '../../tasks/outcome/failure.ts';
+
+/** The codes of `fs.rm` and `fs.cp`, and of the streams of zlib, Brotli and Zstandard. */
+const FILE_CODES = /^(?:ERR_FS_|Z_|ERR__ERROR_|ZSTD_error_)/u;
+
+const inputErrors = new WeakSet<object>();
+
+/** Notes the errors of programs' inputs from now on, without handling them. Their "write EPIPE" looks like a socket's. */
+export function watchProgramInputs(): void {
+  subscribe('child_process', (message) => {
+    const { process: program } = message as { readonly process: ChildProcess };
+    // Node.js announces a program before it has streams.
+    process.nextTick(() =>
+      program.stdin?.on(errorMonitor, (error: unknown) => error instanceof Error && inputErrors.add(error)),
+    );
+  });
+}
+
+export function isOfFileOrProgram(error: unknown): boolean {
+  const text = (name: string): string => {
+    const value = readSafely(error, name);
+    return typeof value === 'string' ? value : '';
+  };
+  const [code, syscall] = [text('code'), text('syscall')];
+  // A file's error begins with its code, as in "ENOSPC: no space left on device, write". A socket's begins with the system call.
+  if (FILE_CODES.test(code) || (syscall !== '' && text('message').startsWith(`${code}: `))) return true;
+  // `exec` reports a failure with its command, and `execSync` with the program's pid and output.
+  const hasFailed = text('cmd') !== '' || ['pid', 'output'].every((name) => readSafely(error, name) !== undefined);
+  return hasFailed || syscall.startsWith('spawn') || inputErrors.has(error as object);
+}
