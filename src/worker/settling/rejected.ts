@@ -23,7 +23,9 @@ export async function reject(
   const error = new PythonError('Reject', [reason, requeue], { module: 'celery.exceptions' });
   const exception = toWireException(error);
   const text = raisedRepr(exception);
-  logger.warn(sentences.taskRejected(request.name, request.id, text), request.logFields);
+  // The outcome of a fenced run was dropped. Its message is not requeued if it was acknowledged early.
+  if (!(request.isFenced && request.isAcknowledged))
+    logger.warn(sentences.taskRejected(request.name, request.id, text), request.logFields);
   // Send `taskPostrun` with the state REJECTED before the failure is stored and `taskFailure` is sent. This is the
   // order in Celery.
   if (signals.taskPostrun.isListened) await ports.finish(request, { kind: 'over', state: 'REJECTED' });

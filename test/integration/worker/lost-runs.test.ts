@@ -165,6 +165,7 @@ test('a worker that returns too late drops the outcome of a task with follow-ups
   expect(await Promise.all(['chained', 'replaced', 'plain'].map(s.state))).toEqual(['FAILURE', 'FAILURE', 'SUCCESS']);
   expect(await s.followUps()).toEqual(['refund chained', 'refund replaced']);
   expect(s.lines.filter((line) => /^error.*has ended, but its outcome is dropped/iu.test(line))).toHaveLength(2);
+  expect(s.lines.filter((line) => line.includes('requeue=True'))).toEqual([]);
 });
 
 test('a task does not start if the reply to its ack arrives after another worker has failed it', async () => {
