@@ -53,6 +53,8 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
   constructor(ports: Uses<'broker' | 'channel' | 'state' | 'logger'>) {
     this.#ports = ports;
     ports.channel.reconciler.add(this);
+    // An error can be ignored, because the reconciler does the same and reports it.
+    ports.channel.redis.on('ready', () => void this.#deleteStale().catch(() => undefined));
   }
 
   /** Acknowledges a message before its run. Resolves to false if it was no longer this worker's. */
@@ -86,6 +88,7 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
 
   async close(): Promise<void> {
     this.destroy();
+    await this.#deleteStale();
     await this.#changes.idle();
   }
 
@@ -97,11 +100,8 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     return [...this.#ports.state.active].flatMap(({ delivery: { record } }) => (record ? idOf(record) : []));
   }
 
-  /** This includes former ids, whose records a restored snapshot may bring back too. */
   async recorded(_instance: string, expected: readonly string[]): Promise<string[]> {
-    const { broker, channel } = this.#ports;
-    if (!this.mayExist && expected.length === 0) return [];
-    return (await new RunRecords(channel.redis, broker.keys).of([...this.#instances])).map(idOf);
+    return this.mayExist || expected.length > 0 ? this.#read() : [];
   }
 
   async onStale(_instance: string, ids: readonly string[]): Promise<void> {
@@ -114,6 +114,22 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
       const { record } = request.delivery;
       if (record !== undefined && missing.has(idOf(record)) && this.#needsRecord(request)) void this.#write(request);
     }
+  }
+
+  /** This includes former ids, whose records a restored snapshot may bring back too. */
+  async #read(): Promise<string[]> {
+    const { broker, channel } = this.#ports;
+    return (await new RunRecords(channel.redis, broker.keys).of([...this.#instances])).map(idOf);
+  }
+
+  /**
+   * Deletes the records of runs that have ended. Redis may have restarted from a snapshot that has some, and another worker
+   * would fail those tasks once this one is gone. One check is enough, because a run knows its record before Redis does.
+   */
+  async #deleteStale(): Promise<void> {
+    const recorded = await this.#read();
+    const live = new Set(this.inUse());
+    await Promise.all(recorded.filter((id) => !live.has(id)).map((id) => this.#changes.add(recordOf(id))));
   }
 
   /** Records the runs that have lasted long enough, and moves the records of a worker that has joined again to its new id. */

@@ -225,6 +225,24 @@ test('the worker deletes a record that a snapshot has brought back, and writes o
   expect(await s.followUps()).toEqual(['ship a']);
 });
 
+test.each(['a reconnect', 'a stop'])('the worker deletes the restored record of an ended run at %s', async (event) => {
+  const s = await shop({ celeriacRecoveryInterval: 600 });
+  await s.order('a');
+  await s.running(1);
+  const restore = await snapshot(s.redis);
+  s.release();
+  await until('the chain to end', () => s.effects.includes('ship a') && s.first.state.active.size === 0);
+  if (event === 'a stop') {
+    await restore();
+    await s.first.stop();
+  } else {
+    await restore(s.proxy);
+    reconnectNow();
+    await s.recorded(0);
+  }
+  expect(await s.redis.command('KEYS', 'celeriac:runn*')).toEqual([]);
+});
+
 test('a lost task is not failed if it has a later outcome or run, and is only revoked after a revoke', async () => {
   const s = await shop({ taskTrackStarted: true });
   await Promise.all([s.order('again'), s.order('revoked')]);
