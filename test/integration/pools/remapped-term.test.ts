@@ -54,7 +54,7 @@ test('without the variable, a pool process logs TERM, finishes its task and is r
   expect(await resultOf(app.sendTask('pools.where'))).not.toContain(pid);
 });
 
-test('a run that fails after TERM has killed its program counts as lost', async () => {
+test('a run that fails after TERM has killed its program counts as lost, unless it expects the error', async () => {
   const [broker, folder] = [server.freshDb(), tempFolder()];
   const { app } = openShop(broker);
   await startWorker({ broker }, { app: PROGRAMS_APP, args: ['-P', 'prefork', '-c', '2', '--without-mingle'] });
@@ -66,10 +66,25 @@ test('a run that fails after TERM has killed its program counts as lost', async 
     process.kill(-Number(readFileSync(notes, 'utf8')), 'SIGTERM');
     return result.get({ timeout: 60 }).then(() => result.state(), String);
   };
-  expect(await Promise.all(['plain', 'requeued', 'retried', 'job', 'list'].map(outcomeOf))).toEqual([
+  expect(await Promise.all(['plain', 'expected', 'requeued', 'retried', 'job', 'list'].map(outcomeOf))).toEqual([
     expect.stringMatching(/WorkerLostError.*got signal 15 \(SIGTERM\).*Command failed/su),
+    expect.stringMatching(/^(?!.*WorkerLostError).*Command failed/su),
     ...Array<string>(4).fill('SUCCESS'),
   ]);
+});
+
+test('a run that fails after TERM keeps its error if its process had no program', async () => {
+  const [broker, gate] = [server.freshDb(), closedGate()];
+  const worker = await startWorker(
+    { broker },
+    { app: PROGRAMS_APP, args: ['-P', 'prefork', '-c', '1', '--without-mingle'] },
+  );
+  const result = await openShop(broker).app.sendTask('declined', { args: [gate.path] });
+  await until('the task to start', () => gate.hasBegun());
+  process.kill(-Number(readFileSync(`${gate.path}.pid`, 'utf8')), 'SIGTERM');
+  await until('the log', () => worker.output().includes('is replaced: it received SIGTERM'));
+  gate.open();
+  await expect(result.get({ timeout: 60 })).rejects.toThrow(/^RangeError: card declined$/u);
 });
 
 test.each(['pools.gated', 'pools.compute_gated'])(

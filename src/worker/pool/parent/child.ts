@@ -83,8 +83,10 @@ export class Child {
   failure: string | undefined;
   /** True if the pool asked the child to exit, so its exit is not an error. */
   isExitExpected = false;
-  /** True if the process has received SIGTERM from outside, which may have killed its tasks' programs too. */
+  /** True if the process has received SIGTERM from outside. */
   hasReceivedTerm = false;
+  /** True if it had programs at that time, which the signal may have killed. */
+  mayHaveLostPrograms = false;
   readonly #options: ChildOptions;
   readonly #link: ChildLink;
   /** Sequence numbers of the runs that occupy a slot in this child. */
@@ -236,6 +238,9 @@ export class Child {
         this.#cancelPongTimer = undefined;
         this.#pingedAt = undefined;
         if (this.#diesAtPong) this.kill('SIGKILL');
+        return;
+      case FRAME.programsSignaled:
+        this.mayHaveLostPrograms = true;
         return;
       case FRAME.handlesTerm:
         this.#handlesTerm = frame.body !== '';

@@ -60,8 +60,8 @@ export function lost({ pid }: Child, { exitCode, signal }: ChildExit, suspects: 
 }
 
 /**
- * Builds the outcome for a run that has failed after its process got SIGTERM. The signal may have killed the task's
- * program, which is not the task's fault, so the options for a lost process decide whether it runs again.
+ * Builds the outcome for a run that has failed unexpectedly after SIGTERM may have killed a program of its process. That
+ * is not the task's fault, so the options for a lost process decide whether it runs again.
  */
 export function lostToTerm({ pid, busy }: Child, { exception }: FailureOutcome): Outcome {
   return { kind: 'lost', pid, exitCode: null, signal: 'SIGTERM', suspects: busy, failure: exception };

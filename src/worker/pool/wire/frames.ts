@@ -76,6 +76,8 @@ export const FRAME = {
   woundDown: 26,
   /** Reports that the app has added its first SIGTERM handler (the body is `1`), or removed its last one. */
   handlesTerm: 27,
+  /** Reports that the child had programs when it received SIGTERM, so they may have died of it. */
+  programsSignaled: 28,
 } as const;
 
 export interface Frame {

@@ -1,0 +1,32 @@
+/** Tracks whether this process has programs, which a platform's SIGTERM to every process may have killed. */
+import childProcess, { type ChildProcess } from 'node:child_process';
+import { subscribe } from 'node:diagnostics_channel';
+import { syncBuiltinESMExports } from 'node:module';
+
+/** A platform signals one process after another, so a program may have died before this process gets its signal. */
+const SIGNAL_LAG_MS = 1000;
+
+/** Call it before the app is loaded. The returned function is true while a program runs, and shortly afterwards. */
+export function watchPrograms(): () => boolean {
+  // Other runtimes may not announce their programs.
+  if ('bun' in process.versions || 'deno' in process.versions) return () => true;
+  let [running, endedAt] = [0, -Infinity];
+  const ended = (): void => {
+    running -= 1;
+    endedAt = performance.now();
+  };
+  subscribe('child_process', (message) => {
+    running += 1;
+    (message as { readonly process: ChildProcess }).process.once('close', ended);
+  });
+  // Node.js does not announce a synchronous call. A signal that comes during one is noticed only once the event loop is free.
+  const apply = (call: (...args: never[]) => unknown, self: unknown, args: unknown[]): unknown => {
+    running += 1;
+    setImmediate(ended);
+    return Reflect.apply(call, self, args);
+  };
+  for (const name of ['spawnSync', 'execSync', 'execFileSync'] as const)
+    Object.assign(childProcess, { [name]: new Proxy(childProcess[name], { apply }) });
+  syncBuiltinESMExports();
+  return () => running > 0 || performance.now() - endedAt < SIGNAL_LAG_MS;
+}
