@@ -1,9 +1,6 @@
 /** Reports errors in the user's modules the way Node.js does, with the file, line and stack trace. */
 import { fileURLToPath } from 'node:url';
 
-const packageUrl = new URL('..', import.meta.url);
-/** A frame has either a path or a URL, in which characters such as spaces are escaped. */
-const OWN_LOCATIONS = [packageUrl.href, fileURLToPath(packageUrl)];
 /** Matches a frame that has a file, unlike those of Node.js and of built-in functions. */
 const FILE_FRAME = /^\s+at (?!.*\bnode:).*[/\\]/u;
 const LOADER_FRAME = /node_modules[/\\](?:celeriac|esbuild|tsx)[/\\]/u;
@@ -13,10 +10,14 @@ const LOADER_FRAME = /node_modules[/\\](?:celeriac|esbuild|tsx)[/\\]/u;
  * package throws while it is imported, returns that package's frames, or else an empty string.
  */
 export function userStackFrames({ stack = '' }: Error): string {
+  // This is no constant of the module, because a client's CommonJS bundle may load it, and has no `import.meta`.
+  const packageUrl = new URL('..', import.meta.url);
+  // A frame has either a path or a URL, in which characters such as spaces are escaped.
+  const ownLocations = [packageUrl.href, fileURLToPath(packageUrl)];
   const frames = stack
     .split('\n')
     .filter((line) => FILE_FRAME.test(line) && !LOADER_FRAME.test(line))
-    .filter((line) => !OWN_LOCATIONS.some((location) => line.includes(location)));
+    .filter((line) => !ownLocations.some((location) => line.includes(location)));
   const inProject = frames.filter((line) => !line.includes('node_modules'));
   return (inProject.length > 0 ? inProject : frames).map((line) => `\n${line}`).join('');
 }

@@ -4,7 +4,7 @@ import { ConfigError } from '../../errors.ts';
 /**
  * Returns celeriac's version.
  *
- * @throws ConfigError if celeriac was bundled. The worker reads the version at load time, so a bundled worker fails
+ * @throws ConfigError if celeriac was bundled. A worker calls this first, so a bundled one fails
  * immediately with a clear message, instead of later when it starts its first thread.
  */
 export function packageVersion(): string {

@@ -3,6 +3,7 @@
  * Celery. Counterpart: SOFTWARE_INFO, celery/worker/state.py.
  */
 import { type } from 'node:os';
-import { packageVersion } from '../../util/system/package-version.ts';
+import { findPackageVersion } from '../../util/system/package-version.ts';
 
-export const SOFTWARE = Object.freeze({ sw_ident: 'celeriac', sw_ver: packageVersion(), sw_sys: type() });
+/** This must not throw in a bundle, because a client loads the worker's modules too, as for results in a database. */
+export const SOFTWARE = Object.freeze({ sw_ident: 'celeriac', sw_ver: findPackageVersion(), sw_sys: type() });

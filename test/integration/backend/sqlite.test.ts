@@ -1,5 +1,6 @@
 /** The backends `django-db` and `db+...` on SQLite, without Python. test/interop/backend compares them with Celery. */
 import { beforeAll, describe, expect, test } from '@jest/globals';
+import { build } from 'esbuild';
 import Libsql from 'libsql';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -114,6 +115,25 @@ describe('db+sqlite', () => {
     file.exec(SQLALCHEMY_TABLE);
     await backend.store(record);
     expect(await app.asyncResult('a').get()).toBe(1);
+  });
+
+  test.each(['mjs', 'cjs'])('a client in one .%s bundle reads results, and lists waiting tasks', async (extension) => {
+    const { app, path } = open(SQLALCHEMY_TABLE, sqlalchemy);
+    await (await app.backend()).store({ taskId: 'a', state: 'SUCCESS', result: 'stored' });
+    const [root, outfile] = [join(import.meta.dirname, '../../..'), join(tempFolder(), `client.${extension}`)];
+    const contents = `import { Celeriac } from 'celeriac';
+      const app = new Celeriac('shop', { brokerUrl: '${server.freshDb()}', resultBackend: 'db+sqlite:///${path}' });
+      Promise.all([app.asyncResult('a').get(), app.control.listWaiting()])
+        .then(([result, { tasks }]) => console.log(result, tasks))
+        .finally(() => app.close());`;
+    const options = { bundle: true, platform: 'node', logLevel: 'silent' } as const;
+    await build({
+      ...options,
+      stdin: { contents, resolveDir: root },
+      outfile,
+      format: extension === 'mjs' ? 'esm' : 'cjs',
+    });
+    expect(execFileSync(process.execPath, [outfile], { cwd: root, encoding: 'utf8' })).toBe('stored []\n');
   });
 
   test('a chord has no size and cannot grow, and a result has no Redis key', async () => {
