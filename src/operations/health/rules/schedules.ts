@@ -6,7 +6,9 @@ import { mayBeOutdated } from '../latest-outcomes.ts';
 import type { Symptoms, TaskSymptoms } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 
-const ONE_BEAT = 'check that only one beat runs, including those inside workers';
+/** The beats of celeriac send each run once, unless their entries differ or they may not share their last runs. */
+const OTHER_BEAT =
+  'stop any beat of Python or of an older release. If several celeriac beats run, give them the same entries, and check their logs';
 /** A Python beat that already waits tries the lock only every five minutes, so it must start after the deletion. */
 const STALE_LOCK =
   'If a beat was killed, the next one waits for its lock: stop all beats, delete that key (by default redbeat::lock), and start them';
@@ -92,7 +94,7 @@ function duplicated({ arrivals = [] }: TaskSymptoms, entries: readonly EntryOver
       condition('duplicated-schedule', 'warning', {
         ...{ cost: 'surprises', subject: entry.name, sinceMs: times[0] ?? null },
         summary: `The periodic task "${entry.name}" is sent ${copies === 2 ? 'twice' : 'several times'} in each period`,
-        next: ONE_BEAT,
+        next: OTHER_BEAT,
       }),
     ];
   }
@@ -108,7 +110,7 @@ function merged(all: Condition[]): Condition[] {
       cost: 'surprises',
       sinceMs: extentOf(all).sinceMs,
       summary,
-      next: ONE_BEAT,
+      next: OTHER_BEAT,
     }),
   ];
 }
