@@ -4,7 +4,7 @@
  */
 import type { Backend } from '../backend/backend.ts';
 import type { Config } from '../config/config.ts';
-import { continueCanvas } from '../protocol/canvas-time.ts';
+import { addToCanvas, continueCanvas } from '../protocol/canvas-time.ts';
 import { PythonError } from '../protocol/exceptions.ts';
 import { forwarded, withForwarded } from '../protocol/forwarding.ts';
 import { keepVerbatim, plainForm } from '../protocol/serializers/verbatim.ts';
@@ -60,7 +60,7 @@ export function taskCanvas(ports: RunningTaskPorts): TaskCanvas {
     replace: (context, signature) => replace(context, signature, ports),
     addToChord: (context, signature, lazy) =>
       trackSend(ports.app, 'an addition to the chord', () =>
-        addToChord(context.request, lazy ? signature : snapshot(signature), lazy, ports),
+        addToChord(context, lazy ? signature : snapshot(signature), lazy, ports),
       ),
   };
 }
@@ -220,11 +220,12 @@ function groupToChord(given: Signature, app: CanvasApp): Signature {
 }
 
 async function addToChord(
-  { group, groupIndex, chord, rootId }: TaskRequest,
+  context: TaskContext,
   given: unknown,
   lazy: boolean,
   { app, backend }: RunningTaskPorts,
 ): Promise<Signature | ResultBase> {
+  const { group, groupIndex, chord, rootId } = context.request;
   if (chord === null || group === null)
     throw new PythonError('ValueError', ['Current task is not member of any chord']);
   // The chord's size grows by exactly one below, so a group is wrapped in a chord of its own, whose body counts as that
@@ -238,9 +239,15 @@ async function addToChord(
   const body = lazy ? chord : forwarded(chord);
   Object.assign(added.options, { group_id: group, group_index: groupIndex, chord: body, root_id: rootId });
   added.freeze();
+  // The added part may be the last, and then sends the chord's body, which may have been revoked long ago.
+  addToCanvas(context, taskIdsOf(added));
   // Increase the chord size before sending, so that the chord cannot complete without the new task.
   await (await backend()).chords.addToSize(group);
   return lazy ? added : added.dispatch([], {}, {});
+}
+
+function taskIdsOf(signature: Signature): unknown[] {
+  return partsOf(signature)?.flatMap((part) => taskIdsOf(asSignature(part, signature.app))) ?? [signature.id];
 }
 
 /** Creates Celery's ImproperlyConfigured error. */

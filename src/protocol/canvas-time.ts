@@ -11,10 +11,12 @@ export const CANVAS_AT = 'celeriac_canvas_at';
 
 /** A property of a task's context, so that the app's copy of the package sees it. */
 const CONTINUES = Symbol.for('celeriac.continuesCanvas');
+const ADDED = Symbol.for('celeriac.addedToCanvas');
 
 interface Run {
   readonly request: { readonly properties: Readonly<Record<string, unknown>> };
   [CONTINUES]?: { readonly startedAtMs: number | null };
+  [ADDED]?: Set<unknown>;
 }
 
 /** Returns the time in a message's property, if it has one. */
@@ -39,20 +41,26 @@ export function continueCanvas(run: Run, startedAtMs: number | null = null): voi
   run[CONTINUES] = { startedAtMs };
 }
 
+/** Makes the tasks with these ids steps of a run's canvas, when the run sends them. */
+export function addToCanvas(run: Run, ids: readonly unknown[]): void {
+  for (const id of ids) (run[ADDED] ??= new Set()).add(id);
+}
+
 /**
- * Returns the property for a message that `run` sends, if it needs one.
+ * Returns the property for the task `id` that `run` sends, if it needs one.
  * @param sentAtMs - reads the time in a delivery tag
  */
 export function inheritedCanvasTime(
   run: Run | undefined,
+  id: unknown,
   revokeExpiresSeconds: number,
   sentAtMs: (tag: unknown) => number | null,
 ): { readonly [CANVAS_AT]: number } | undefined {
-  if (run?.[CONTINUES] === undefined) return undefined;
+  if (run === undefined || (run[CONTINUES] === undefined && run[ADDED]?.has(id) !== true)) return undefined;
   const { properties } = run.request;
   const given = canvasTimeIn(properties);
   if (given !== undefined) return { [CANVAS_AT]: given };
-  const time = sentAtMs(properties['delivery_tag']) ?? run[CONTINUES].startedAtMs;
+  const time = sentAtMs(properties['delivery_tag']) ?? run[CONTINUES]?.startedAtMs ?? null;
   const isOld = time !== null && Date.now() - time > revokeMarginMs(revokeExpiresSeconds) / 2;
   return isOld ? { [CANVAS_AT]: time } : undefined;
 }

@@ -20,7 +20,7 @@ test('late steps of revoked canvases are discarded, and a new canvas with the sa
     {
       app: join(import.meta.dirname, '../../fixtures/apps/late-steps.mjs'),
       settings,
-      args: ['-P', 'threads', '-c', '4'],
+      args: ['-P', 'threads', '-c', '2', '--child-concurrency', '8'],
     },
   );
   const step = (task: string, name: string, options = {}) =>
@@ -32,6 +32,9 @@ test('late steps of revoked canvases are discarded, and a new canvas with the sa
     retry: chain(step('retries', 'retry'), mail('retry')),
     replace: chain(step('replaces', 'replace'), mail('replace')),
     chord: chord([step('pass', 'chord'), step('retries', 'chord')], mail('chord')),
+    ...Object.fromEntries(
+      ['add', 'add-lazy', 'add-chain', 'add-group'].map((name) => [name, chord([step('adds', name)], mail(name))]),
+    ),
     link: step('retries', 'link', { link: mail('link') }),
     eta: chain(step('pass', 'eta', { countdown: 5 }), step('retries', 'eta'), mail('eta')),
     python: chain(held('python'), step('retries', 'python'), mail('python')),
@@ -46,7 +49,7 @@ test('late steps of revoked canvases are discarded, and a new canvas with the sa
     delivery_info: { exchange: '', routing_key: 'celery' },
   });
   await redis.command('LPUSH', 'celery', JSON.stringify(message));
-  await until('the first steps run', async () => Number(await redis.command('SCARD', 'started')) >= 6);
+  await until('the first steps run', async () => Number(await redis.command('SCARD', 'started')) >= 10);
 
   const revoked = Object.keys(canvases).filter((name) => name !== 'unrevoked');
   await app.control.revoke(
