@@ -36,11 +36,11 @@ test.each([
 test.each(['in the handler', 'in a step'])('a list %s goes on from its last addition after a crash', async (where) => {
   const run = newJob();
   const rows = idsUpTo(1000).map((id) => ({ id }));
-  const crashed = deferred<void>();
+  const crashed = deferred<undefined>();
   const started: number[] = [];
   const handler = (diesAt?: number) => (task: TaskContext) => {
     const each = (_row: object, at: number, state: { count: number }) => {
-      if (at === diesAt) return (crashed.resolve(), new Promise(() => undefined));
+      if (at === diesAt) return (crashed.resolve(undefined), new Promise(() => undefined));
       started.push(at);
       return (state.count += 1);
     };
