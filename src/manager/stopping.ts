@@ -95,7 +95,9 @@ export class Stopping {
     if (next.status !== 'cancelled') return next;
     if (status === 'failed') {
       await store.forgetProgress(id);
-      return next;
+      // The successor may have been paused and resumed in turn.
+      const { last } = await lastSuccessor(store, stored);
+      return (await reader.inspect(last.id)).job ?? next;
     }
     // The id ends with its successor, but that may take until a worker has received the successor's message.
     if (!isCancelled(stored.meta)) await store.cancel(id);
