@@ -230,6 +230,7 @@ export class JobManager {
    * the status `completed` or `failed`.
    *
    * @throws JobNotFoundError if the job does not exist.
+   * @throws JobConflictError if its run has ended, and its worker stores no outcome within 5 seconds.
    */
   async cancelJob(id: string): Promise<Job> {
     return this.#act('cancel', id, async () => (await this.#open()).stopping.cancel(id));

@@ -28,7 +28,7 @@ export interface StoppingPorts {
 
 type Existing = Inspection & { readonly job: Job };
 
-/** Maximum wait for the outcome of a run that has ended. After that, its worker is assumed to be dead. */
+/** Maximum wait for the outcome of a run that has ended. */
 const ENDING_MS = 5000;
 const POLL_INTERVAL_MS = 10;
 
@@ -71,12 +71,20 @@ export class Stopping {
     });
   }
 
-  /** Waits while a run is between its end and its outcome, because a cancel would come too late and could not say so. */
+  /**
+   * Waits while a run is between its end and its outcome. A cancel is too late then, unless the worker dies, and the job runs
+   * again. Neither answer is known to be true before.
+   */
   async #inspectSettled(id: string): Promise<Existing> {
     for (const startMs = performance.now(); ;) {
       const found = await this.#ports.reader.inspectExisting(id);
       const isEnding = found.job.worker !== null && found.fields.has(FIELD.endMark);
-      if (!isEnding || performance.now() - startMs > ENDING_MS) return found;
+      if (!isEnding) return found;
+      if (performance.now() - startMs > ENDING_MS)
+        throw conflict(
+          found.job,
+          'cancelled yet: its run has ended, and its worker has not stored the outcome. Try again',
+        );
       await sleep(POLL_INTERVAL_MS);
     }
   }

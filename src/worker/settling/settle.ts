@@ -48,6 +48,7 @@ import { hasNoFollowUps } from '../canvas/follow-ups.ts';
 import { settleLost, settleTimeout } from './terminated.ts';
 import { endHold } from './end-hold.ts';
 import { fail } from './failure.ts';
+import { CancelledBeforeEnd } from './features.ts';
 import { failureOf, stackOf, toWire } from './failure-value.ts';
 import { runHooksOrFail } from './hooks.ts';
 import { settleJoined } from './joined.ts';
@@ -76,6 +77,8 @@ const POSTRUN_STATE: Readonly<Partial<Record<RequestOutcome['kind'], string>>> =
   timeout: 'FAILURE',
   lost: 'FAILURE',
 };
+
+const CANCELLED = { kind: 'revoked', reason: 'terminated', signum: null } as const;
 
 export class Settlement {
   readonly ports: SettlementPorts;
@@ -122,17 +125,19 @@ export class Settlement {
       if (deduplicates) ports.successful.add(request.id);
       reportSuccess(request, success, ports);
     } catch (error) {
-      const exception = toWireException(error);
-      const logLine = sentences.taskInternalError(request.name, request.id, exceptionRepr(exception), stackOf(error));
-      ports.logger.critical(logLine, request.logFields);
-      emitInternalError(request, error, ports.logger);
-      await endUnstored(request, outcome, exception, ports);
+      if (error instanceof CancelledBeforeEnd) {
+        request.end = CANCELLED;
+        await this.#settleOther(request, CANCELLED).catch((cause: unknown) =>
+          this.#endAfterError(request, CANCELLED, cause),
+        );
+      } else await this.#endAfterError(request, outcome, error);
     } finally {
+      const { end } = request;
       for (const feature of ports.features.all) feature.settled?.(request.delivery);
-      if (isInstrumented()) await ports.report?.(request, settledOf(request, outcome, ports.maxCrashes));
+      if (isInstrumented()) await ports.report?.(request, settledOf(request, end, ports.maxCrashes));
       // This is in `finally` so that `taskPostrun` is sent even if storing the outcome threw. Receivers that got
       // `taskPrerun` for this run rely on it to see the run finish.
-      const state = isSuspended(outcome) ? 'SUSPENDED' : POSTRUN_STATE[outcome.kind];
+      const state = isSuspended(end) ? 'SUSPENDED' : POSTRUN_STATE[end.kind];
       if (state !== undefined && request.startedAt !== null && signals.taskPostrun.isListened)
         await ports.finish(request, { kind: 'over', state });
     }
@@ -146,6 +151,15 @@ export class Settlement {
     const { hostname } = this.ports;
     const result = { pid: request.workerPid ?? process.pid, hostname };
     await storeState(request, { state: 'STARTED', result }, this.ports);
+  }
+
+  async #endAfterError(request: Request, outcome: RequestOutcome, error: unknown): Promise<void> {
+    const { ports } = this;
+    const exception = toWireException(error);
+    const logLine = sentences.taskInternalError(request.name, request.id, exceptionRepr(exception), stackOf(error));
+    ports.logger.critical(logLine, request.logFields);
+    emitInternalError(request, error, ports.logger);
+    await endUnstored(request, outcome, exception, ports);
   }
 
   #mayEndWithoutRun(request: Request): GateResult {

@@ -36,11 +36,12 @@ export interface StartedJob {
   /** The job as its start has left it. */
   readonly known?: KnownJob;
   readonly run?: JobEnding['run'];
+  readonly isCancelled?: JobEnding['isCancelled'];
 }
 
 /** Copies a job's outcome to the jobs that it resumed, and records the final status of all of them. Never rejects. */
 export async function closeStartedJob(
-  { id, continues, startedAt, call, known, run }: StartedJob,
+  { id, continues, startedAt, call, known, run, isCancelled }: StartedJob,
   status: JobStatus,
   outcome: Omit<ResultRecord, 'taskId'>,
   { store, backend, logger, signal }: JobClosingPorts,
@@ -54,9 +55,11 @@ export async function closeStartedJob(
       logger.error(`Job ${id}: its outcome could not be stored for ${old}, which it continues`, { error });
     }
   }
-  await untilWritten(() => closeJob(store, id, { ...ending, run }, known), signal).catch((error: unknown) => {
-    logger.error(`Job ${id}: its final state could not be recorded`, { error });
-  });
+  await untilWritten(() => closeJob(store, id, { ...ending, run, isCancelled }, known), signal).catch(
+    (error: unknown) => {
+      logger.error(`Job ${id}: its final state could not be recorded`, { error });
+    },
+  );
 }
 
 /** Ends a job whose worker died after it had stored SUCCESS. */

@@ -28,6 +28,8 @@ const READS_WHILE_WAITING = 20;
 
 const redis = useRedis();
 const trials = new Map<string, Trial>();
+/** The jobs whose pause flag `manager` has set. */
+const flagged = new Set<string>();
 let workerProxy: Proxy;
 let managerProxy: Proxy;
 let manager: JobManager;
@@ -69,6 +71,8 @@ beforeAll(async () => {
     onRead();
     return inspect(id);
   };
+  const requestPause = actions.requestPause.bind(actions);
+  actions.requestPause = (job, ...rest) => requestPause(job, ...rest).finally(() => flagged.add(job.stored.id));
 });
 
 const field = (id: string, name: string) => manager.app.broker.command('HGET', keys.record(id), name);
@@ -187,6 +191,8 @@ interface Transition {
   readonly run: (trial: Trial) => Promise<unknown>;
   /** The commands up to this one precede the transition. */
   readonly after?: Matcher;
+  /** True if the commands before the pause flag precede the transition. The worker may still be suspending the job. */
+  readonly needsFlag?: true;
 }
 
 const byManager = (action: Action, stage: Stage, ...statuses: JobStatus[]): Transition => ({
@@ -228,6 +234,7 @@ const TRANSITIONS: readonly Transition[] = [
     held: 'worker',
     stage: 'waiting',
     statuses: ['paused'],
+    needsFlag: true,
     async run(trial) {
       await trial.act('pause');
       await until(
@@ -278,9 +285,10 @@ const PERMITTED: Partial<Record<JobStatus, readonly Action[]>> = {
 };
 
 /** Matches the command with this index among those that concern a job. */
-function nthCommand(index: number, trial: Trial, after: Matcher | undefined): Matcher {
+function nthCommand(index: number, trial: Trial, { after, needsFlag }: Transition): Matcher {
   let [count, hasBegun] = [0, after === undefined];
   return (command) => {
+    if (needsFlag && !flagged.has(trial.id)) return false;
     const isOfJob = command.some((word) => [...trial.ids].some((id) => word.includes(id)));
     if (hasBegun) return isOfJob && count++ === index;
     hasBegun = isOfJob && after?.(command) === true;
@@ -293,7 +301,7 @@ async function interrupt(transition: Transition, index: number, action: Action):
   const trial = new Trial(transition.stage);
   await trial.prepare();
   const proxy = transition.held === 'worker' ? workerProxy : managerProxy;
-  const holding = proxy.hold('command', nthCommand(index, trial, transition.after));
+  const holding = proxy.hold('command', nthCommand(index, trial, transition));
   const running = transition.run(trial);
   const held = await Promise.race([holding, running.then(() => null)]);
   proxy.disarm();

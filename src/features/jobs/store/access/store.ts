@@ -89,9 +89,13 @@ export class JobStore {
     await WAIT.run(this.#outbox, this.keys, id, request);
   }
 
-  /** Like `setRecord`, but only while the run that this carrier has started is the job's latest. */
-  async setRunFields(id: string, carrier: string, fields: RecordChanges): Promise<void> {
-    await SET_RUN_FIELDS.run(this.#outbox, this.keys, id, carrier, writeRecord(fields));
+  /**
+   * Like `setRecord`, but only while the run that this carrier has started is the job's latest.
+   *
+   * @param unlessCancelled - write nothing, and return true, if the job was cancelled before that run marked its end
+   */
+  async setRunFields(id: string, carrier: string, fields: RecordChanges, unlessCancelled = false): Promise<boolean> {
+    return SET_RUN_FIELDS.run(this.#outbox, this.keys, id, carrier, writeRecord(fields), unlessCancelled);
   }
 
   async noteCopy(id: string, tag: string, note: CopyNote): Promise<void> {

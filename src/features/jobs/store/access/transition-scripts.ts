@@ -142,11 +142,11 @@ export const START = defineScript({
 
 export const SET_RUN_FIELDS = defineScript({
   file: 'features/jobs/store/lua/job-set-run-fields.lua',
-  call: (keys: JobKeys, id: string, carrier: string, pairs: readonly string[]) => ({
-    keys: [keys.record(id)],
+  call: (keys: JobKeys, id: string, carrier: string, pairs: readonly string[], unlessCancelled: boolean) => ({
+    keys: unlessCancelled ? [keys.record(id), keys.meta(id), keys.pause(id)] : [keys.record(id)],
     args: [carrier, keys.settings.metaSeconds, ...pairs],
   }),
-  reply: reply.ignored,
+  reply: reply.flag,
 });
 
 export interface End {
@@ -156,6 +156,8 @@ export interface End {
   readonly call?: string | undefined;
   /** The run that has ended, if its own worker records the end: its carrier, and whether it has stored its outcome. */
   readonly run?: { readonly carrier: string; readonly isStored: boolean } | undefined;
+  /** The pending reply to the run's end mark. If it is true, a cancel has come first, and the job does not get this end. */
+  readonly isCancelled?: Promise<boolean> | undefined;
   /** Ends the job only if it still has this carrier. '' stands for a job that has neither started nor paused. */
   readonly ifCarrier?: string | undefined;
 }

@@ -132,7 +132,9 @@ export class JobTransitions {
   /** Records that a job has finished, and deletes the data that is needed only to resume it. */
   end(id: string, ending: JobEnding, known = NEW_JOB): Promise<void> {
     const { status, startedAt, completedAt, isExpired } = ending;
-    return this.#withMeta(id, known, (current, meta) => {
+    return this.#withMeta(id, known, async (current, meta) => {
+      // A cancel changes the meta, so the first attempt need not wait for that reply.
+      if (current !== known && (await ending.isCancelled) === true) return 'done';
       const ended: JobMeta = merged(withoutExpiry(meta), {
         // The worker normally writes `started_at` when the job starts. But a job manager may create `job:meta:<id>` only
         // after sending the message, which overwrites it. Fill the time in now.

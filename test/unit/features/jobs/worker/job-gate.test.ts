@@ -155,13 +155,11 @@ test.each(['SUCCESS', 'FAILURE'])('a %s is stored only once Redis has confirmed 
     events.push('mark');
   };
   const backend = { fetch: async () => ({ status: 'PENDING' }) };
-  const gate = gateOn({ setRunFields }, undefined, [], { backend });
+  const gate = gateOn({ setRunFields }, undefined, [], { backend, endEvents: { ended: () => undefined } });
   const { request } = makeRequest({ options: { acksLate: true } });
   expect(await gate.mayStart(request)).toBe(true);
   const storing = gate.runs.store(request, { taskId: request.id, state, result: null, traceback: null }, async () => {
     events.push('result');
-    // The empty store cannot close the job.
-    gate.runs.forget(request.delivery);
   });
   await nextTurn();
   confirmed.resolve(undefined);
