@@ -12,6 +12,7 @@ import type { Feature } from '../client/feature.ts';
 import { Task, type ClientTask } from '../client/task.ts';
 import type { Settings } from '../config/config.ts';
 import { admission } from '../features/admission/feature.ts';
+import { PythonLockServers } from '../features/admission/unique/python-lock-servers.ts';
 import { failureEraser } from '../features/history/forget-failure.ts';
 import { jobs } from '../features/jobs/feature.ts';
 import { TaskHistory } from '../operations/history/history.ts';
@@ -200,6 +201,8 @@ export function operationsPortsOf(app: Celeriac): OperationsPorts {
       runtime: app[appParts].taskPorts.runtime,
       logger: app.logger,
     }),
+    revoke: (ids, options) => app.control.revoke(ids, options),
+    pythonLocks: () => PythonLockServers.of(app),
     broadcast: (method, args, options) => app.control.broadcast(method, args, options),
   };
 }

@@ -32,7 +32,6 @@ export interface JobFinalizerPorts {
 
 export class JobFinalizer {
   readonly #ports: JobFinalizerPorts;
-  #lockServers: PythonLockServers | undefined;
 
   constructor(ports: JobFinalizerPorts) {
     this.#ports = ports;
@@ -56,7 +55,7 @@ export class JobFinalizer {
   /** Ends a cancelled job that has no message. */
   async cancelStopped(id: string): Promise<void> {
     const { app, store } = this.#ports;
-    await beginIdleCancel(store, id, (lock) => (this.#lockServers ??= new PythonLockServers(app)).release(lock));
+    await beginIdleCancel(store, id, (lock) => PythonLockServers.of(app).release(lock));
     await this.#finalize(id, CANCELLED);
     await app.control.revoke(id).catch((error: unknown) => {
       app.logger.warn(`Job ${id} is cancelled, but no worker could be asked to send taskRevoked`, { error });

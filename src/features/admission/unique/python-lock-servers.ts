@@ -1,10 +1,11 @@
-/** Deletes the locks of celery-once and celery-singleton on their Redis servers, for a worker or a job manager. */
+/** Deletes the locks of celery-once and celery-singleton on their Redis servers, for a worker, a job manager or a purge. */
 import { settingWithOrigin, type Config } from '../../../config/config.ts';
 import type { LogFields, Logger } from '../../../log.ts';
 import { parseRedisTarget, type RedisTarget } from '../../../redis/address/url.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import type { PythonLock } from '../../../tasks/options/feature-types.ts';
 import { withTimeout } from '../../../util/async/with-timeout.ts';
+import { pythonLockKeys, type LockedMessage } from './python-lock.ts';
 
 export interface LockServersApp {
   readonly config: Config;
@@ -15,7 +16,7 @@ export interface LockServersApp {
 }
 
 /** The lock of one call. A paused job stores it as JSON. */
-export interface HeldLock {
+interface HeldLock {
   readonly library: PythonLock['library'];
   /** One for each form in which Python's caller may have sent the arguments. */
   readonly keys: readonly string[];
@@ -29,7 +30,16 @@ export interface HeldLock {
  */
 const MAX_WAIT_MS = 5_000;
 
+const serversOfApps = new WeakMap<LockServersApp, PythonLockServers>();
+
 export class PythonLockServers {
+  /** Returns the same one for each call, because its connections stay open until the app is closed. */
+  static of(app: LockServersApp): PythonLockServers {
+    const servers = serversOfApps.get(app) ?? new PythonLockServers(app);
+    serversOfApps.set(app, servers);
+    return servers;
+  }
+
   readonly #app: LockServersApp;
   /** The Redis server that stores each library's locks. Null means the broker. */
   readonly #targets: Readonly<Record<PythonLock['library'], RedisTarget | null>>;
@@ -49,6 +59,17 @@ export class PythonLockServers {
       'celery-once': targetOf(celeriacOnceUrl, 'celeriac_once_url'),
       'celery-singleton': targetOf(celeriacSingletonUrl ?? backendUrl, 'celeriac_singleton_url'),
     };
+  }
+
+  /** Returns a message's lock for `release`. If its keys cannot be computed, logs that and returns null. */
+  async describe(lock: PythonLock, message: LockedMessage, logFields?: LogFields): Promise<string | null> {
+    const named = { library: lock.library, holder: `${message.task}[${message.id}]` };
+    try {
+      return JSON.stringify({ ...named, keys: await pythonLockKeys(lock, message) } satisfies HeldLock);
+    } catch (error) {
+      this.#app.logger.error(unreleasedMessage(named, error), logFields);
+      return null;
+    }
   }
 
   /** Logs an error instead of rejecting. @param lock - a `HeldLock` as JSON */
@@ -72,6 +93,6 @@ export class PythonLockServers {
   }
 }
 
-export function unreleasedMessage({ library, holder }: Omit<HeldLock, 'keys'>, error: unknown): string {
+function unreleasedMessage({ library, holder }: Omit<HeldLock, 'keys'>, error: unknown): string {
   return `Task ${holder}: its ${library} lock could not be released: ${String(error)}`;
 }

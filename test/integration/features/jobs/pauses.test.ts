@@ -1,14 +1,16 @@
 /** What a pause keeps, what the cancel of a paused job releases, and a pause that a worker makes too late. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
-import { CANCEL, SHELVE } from '../../../../src/features/jobs/store/access/action-scripts.ts';
+import { CANCEL, FAIL, SHELVE } from '../../../../src/features/jobs/store/access/action-scripts.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
-import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
+import { Celeriac, chain, JobManager, type TaskContext } from '../../../../src/index.ts';
+import { JobFinalizer } from '../../../../src/manager/endings.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { shelve } from '../../../support/job-writes.ts';
 import { calls, named, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { checkTwice } from '../../../support/upkeep.ts';
 import { until } from '../../../support/until.ts';
 import { testWorker } from '../../../support/worker.ts';
 
@@ -157,6 +159,82 @@ test('a revoke leaves a paused job alone that is resumed while the worker acts o
   await until('its end', async () => (await manager.getJob(ID)).status === 'completed');
 });
 
+describe('a purge of a paused job that has its message', () => {
+  let proxy: Proxy;
+  let purger: Celeriac;
+
+  beforeEach(async () => {
+    proxy = await Proxy.start(url);
+    purger = appAt(proxy.url);
+  });
+
+  /** Returns the job's id. One that has begun is the successor of a paused job, and has a chain. */
+  async function pausedInQueue(hasBegun: boolean): Promise<string> {
+    if (!hasBegun) await create();
+    else {
+      const worker = await work(pauseItself);
+      const first = manager.app.signature('import', { args: ['a.csv'], taskId: ID });
+      await chain(first, manager.app.signature('import', { taskId: 'rest' })).applyAsync();
+      await isShelved();
+      await worker.stop();
+    }
+    const id = hasBegun ? await manager.resumeJob(ID) : ID;
+    await manager.pauseJob(id);
+    return id;
+  }
+
+  test.each([
+    ['cancel', CANCEL, false],
+    ['fail', FAIL, true],
+  ])('does not %s it if it has been resumed since', async (_verb, script, hasBegun) => {
+    const id = await pausedInQueue(hasBegun);
+    // A manager that has the task sends a successor, and does not count on the old message.
+    manager.app.task('import', (_file: string) => undefined);
+    const ending = proxy.hold('command', calls(script));
+    const purging = purger.control.purge();
+    const held = await ending;
+    const next = await manager.resumeJob(id);
+    held.pass();
+    expect(await purging).toBe(1);
+    expect(await manager.getJob(id)).toMatchObject({ status: 'resumed', resumedAs: next });
+    expect(await manager.app.asyncResult('rest').state()).toBe('PENDING');
+    await work(() => Promise.resolve('done'));
+    expect(await manager.app.asyncResult(hasBegun ? 'rest' : id).get()).toBe('done');
+  });
+
+  test('refuses a resume from its cancel on', async () => {
+    await pausedInQueue(false);
+    const ending = proxy.hold(
+      'reply',
+      (words, reply) => words.includes(keys.meta(ID)) && String(reply).includes('done'),
+    );
+    const purging = purger.control.purge();
+    const held = await ending;
+    await expect(manager.resumeJob(ID)).rejects.toThrow('is cancelled');
+    held.pass();
+    await purging;
+    await expect(manager.app.asyncResult(ID).get()).rejects.toThrow('purged');
+  });
+
+  test('is completed by the upkeep if it dies after it has failed the job', async () => {
+    const id = await pausedInQueue(true);
+    await command('SCRIPT', 'LOAD', FAIL.lua);
+    const ending = proxy.hold('reply', calls(FAIL));
+    const purging = purger.control.purge();
+    const held = await ending;
+    const { app } = manager;
+    const { follow } = new JobFinalizer({ app, store: (await manager.parts()).store, backend: await app.backend() });
+    await checkTwice(app, 48, follow);
+    expect(await Promise.all([ID, id, 'rest'].map((each) => manager.app.asyncResult(each).state()))).toEqual([
+      'FAILURE',
+      'FAILURE',
+      'FAILURE',
+    ]);
+    held.pass();
+    await purging;
+  });
+});
+
 describe("a job's pythonLock", () => {
   const isLocked = async (): Promise<boolean> => (await command('EXISTS', LOCK)) === 1;
   const isReleased = () => until('the release', async () => !(await isLocked()));
@@ -191,6 +269,26 @@ describe("a job's pythonLock", () => {
     await work(pauseItself);
     await isReleased();
   });
+
+  test('is released by the purge of a job that is queued after a resume', async () => {
+    await (await paused()).stop();
+    await manager.resumeJob(ID);
+    await manager.app.control.purge();
+    expect(await isLocked()).toBe(false);
+  });
+
+  test.each(['task', 'celeriac_python_tasks'])(
+    'is released by the purge of a new job, if the app has it in its %s',
+    async (place) => {
+      const pythonLock = { library: 'celery-once', params: ['file'] } as const;
+      const app = appAt(url, place === 'task' ? {} : { [place]: { import: { pythonLock } } });
+      if (place === 'task') app.task('import', { pythonLock }, (_file: string) => undefined);
+      await command('SET', LOCK, '1');
+      await create();
+      await app.control.purge();
+      expect(await isLocked()).toBe(false);
+    },
+  );
 
   test('is released by a cancel that the job meets at a pause point', async () => {
     await work(async (task) => {

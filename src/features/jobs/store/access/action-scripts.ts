@@ -93,6 +93,12 @@ export const RESTART = defineScript({
   reply: isDone,
 });
 
+export const FAIL = defineScript({
+  file: 'features/jobs/store/lua/job-fail.lua',
+  call: (keys: JobKeys, action: Action) => callOf(keys, action),
+  reply: isDone,
+});
+
 export const CANCEL = defineScript({
   file: 'features/jobs/store/lua/job-cancel.lua',
   call: (keys: JobKeys, action: Action) => callOf(keys, action, [keys.settings.pauseSeconds]),

@@ -5,16 +5,16 @@
  */
 import type { StoredMetas } from '../../../../backend/backend.ts';
 import { IllegalStateError, TaskRevokedError } from '../../../../errors.ts';
-import { toWireException } from '../../../../protocol/exceptions.ts';
+import { toWireException, type WireException } from '../../../../protocol/exceptions.ts';
 import type { ResultRecord, TaskMeta } from '../../../../protocol/result-meta.ts';
-import { READY_STATES, REVOKED, SUCCESS } from '../../../../protocol/states.ts';
+import { FAILURE, READY_STATES, REVOKED, SUCCESS } from '../../../../protocol/states.ts';
 import type { RedisPort } from '../../../../redis/base/port.ts';
 import { writeCheckpoint } from '../format/checkpoint-format.ts';
 import type { JobKeys } from '../format/keys.ts';
 import { isCancelled, nowIso, withoutExpiry, type JobMeta } from '../format/meta.ts';
 import { writeMessage, writeRecord, type MessageRecord, type RecordChanges } from '../format/record.ts';
 import { PAUSED, type JobStatus } from '../format/status.ts';
-import { CANCEL, INSPECT, PAUSE, RESTART, RESUME, SHELVE, UNPAUSE } from './action-scripts.ts';
+import { CANCEL, FAIL, INSPECT, PAUSE, RESTART, RESUME, SHELVE, UNPAUSE } from './action-scripts.ts';
 import type { Action, Successor, Versions } from './action-scripts.ts';
 import { indexEntry } from './job-index.ts';
 import { parseSnapshot, type JobSnapshot } from './known-job.ts';
@@ -131,13 +131,26 @@ export class JobActions {
    * Cancels a job. The caller must then stop its run or end it, and cancel its children. The index lists the job as stopping, so
    * that a manager does that if the caller dies.
    */
-  cancel(job: InspectedJob): Promise<boolean> {
+  cancel(job: InspectedJob, result = REVOKED_RECORD.result): Promise<boolean> {
     const { id } = job.stored;
     const meta = metaOf(this.#keys, id, job.known);
     const { entry, ...action } = this.#action(job, { ...withoutExpiry(meta), status: 'cancelled' }, 'cancelled');
     const { redis, encode } = this.#metas.writer();
-    const state = READY_STATES.has(stateOf(job)) ? undefined : encode({ ...REVOKED_RECORD, taskId: id });
+    const state = READY_STATES.has(stateOf(job)) ? undefined : encode({ ...REVOKED_RECORD, taskId: id, result });
     return CANCEL.run(redis, this.#keys, { ...action, state, entry: entry && { ...entry, isStopping: true } });
+  }
+
+  /** Fails a job whose message is gone. The caller must then end it. */
+  fail(job: InspectedJob, result: WireException): Promise<boolean> {
+    const { id } = job.stored;
+    const action = this.#action(
+      job,
+      { ...withoutExpiry(metaOf(this.#keys, id, job.known)), status: 'failed' },
+      'failed',
+    );
+    const { redis, encode } = this.#metas.writer();
+    const record = { taskId: id, state: FAILURE, result, traceback: null, children: [] };
+    return FAIL.run(redis, this.#keys, { ...action, state: stateOf(job) === SUCCESS ? undefined : encode(record) });
   }
 
   /** @param meta - the new meta, or undefined to keep it @param status - the status in the index, or null to keep it */
