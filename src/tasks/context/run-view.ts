@@ -4,7 +4,7 @@
  */
 import { currentTask, findCurrentTask, type TaskContext } from './context.ts';
 import { isLate } from './write-guard.ts';
-import { hasPrivateMembers } from '../../util/values/objects.ts';
+import { hasPrivateMembers } from '../../util/values/private-members.ts';
 
 /** The key under which a view has its run. `TaskHandler` declares it, to ask for views. */
 export const OWN_RUN = Symbol.for('celeriac.ownRun');

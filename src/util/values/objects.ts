@@ -36,11 +36,3 @@ const NO_FIELDS = {};
 export function merged<Base extends object, More extends object>(base: Base, more: More): Base & More {
   return { ...NO_FIELDS, ...base, ...more };
 }
-
-/** A private member, also as compilers write it for older targets, or as a `WeakMap` by hand. */
-const PRIVATE_MEMBER = /[.{;]\s*#[\p{ID_Start}_$]|_classPrivate|_class_private|__private|\.get\(this\)/u;
-
-/** Returns true if a class, without its parents, has private members. Only its source shows them. */
-export function hasPrivateMembers(type: unknown): boolean {
-  return typeof type === 'function' && PRIVATE_MEMBER.test(Function.prototype.toString.call(type));
-}
