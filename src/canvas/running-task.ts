@@ -10,12 +10,7 @@ import { forwarded, withForwarded } from '../protocol/forwarding.ts';
 import { keepVerbatim, plainForm } from '../protocol/serializers/verbatim.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import { annotated } from '../tasks/annotations.ts';
-import {
-  partsOf as contextPartsOf,
-  runAsCurrent,
-  type TaskCanvas,
-  type TaskContext,
-} from '../tasks/context/context.ts';
+import { partsOf as contextPartsOf, type TaskCanvas, type TaskContext } from '../tasks/context/context.ts';
 import { Ignore, replacedBy, replacedWith, type Replacement } from '../tasks/outcome/predicates.ts';
 import type { TaskRequest } from '../tasks/outcome/request.ts';
 import type { TaskRegistry } from '../tasks/registry.ts';
@@ -88,16 +83,16 @@ async function replace(context: TaskContext, given: unknown, { app, features }: 
       : await shownTo((shown) => hooks.onReplace?.(context, shown), prepared, app);
   addHiddenHeaders(request, replacement, features);
   if (request.isEager) {
-    const result = await runAsCurrent(context, () => replacement.runEagerly([], {}, {}));
+    const result = await replacement.runEagerly([], {}, {});
     return replacedBy(await result.get());
   }
   // Send the replacement, and end this task with Ignore, which stores no result. The replacement later stores its own
   // result under the same id, so the tasks that this task has sent do not appear in that result's `children`.
-  const sent = runAsCurrent(context, () => describe(request.id, replacement, app));
+  const sent = describe(request.id, replacement, app);
   const { runtime, run } = contextPartsOf(context);
   if (run !== undefined && (await runtime.mayReplace?.(run)) === false) return new Ignore();
   continueCanvas(context);
-  await runAsCurrent(context, () => trackSend(app, replacement.task, () => replacement.dispatch([], {}, {})));
+  await trackSend(app, replacement.task, () => replacement.dispatch([], {}, {}));
   return replacedWith(sent);
 }
 

@@ -4,7 +4,16 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from '@jest/globals';
-import { Celeriac, chain, chord, crontab, currentTask, signals, TaskHandler } from '../../../src/index.ts';
+import {
+  Celeriac,
+  chain,
+  chord,
+  crontab,
+  currentTask,
+  signals,
+  TaskHandler,
+  type TaskContext,
+} from '../../../src/index.ts';
 import { publishEntry } from '../../../src/beat/send.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { deferred } from '../../../src/util/async/deferred.ts';
@@ -109,17 +118,22 @@ test('a message without the header runs uncached, and its task may send a unique
   expect(runs).toEqual(['cached7 none', 'cached7 none', 'unique none']);
 });
 
+const tenants = ['a', 'b', 'c'];
+
+/** Waits for a function of each tenant, and starts them all in the async context of the last. */
+function sharedQueue() {
+  const waiting: (() => void)[] = [];
+  return <T>(work: () => T): Promise<T> =>
+    new Promise((resolve) => {
+      const place = waiting.push(() => resolve(work()));
+      if (place === tenants.length) for (const begin of waiting) begin();
+      // The replay of a suspended run does not wait.
+      else if (place > tenants.length) resolve(work());
+    });
+}
+
 test("behind a shared queue, a middleware's next() and a class's request keep their tenant", async () => {
   const { app, step, as, start } = await shop();
-  const tenants = ['a', 'b', 'c'];
-  /** Waits for a function of each tenant, and starts them all in the async context of the last. */
-  const sharedQueue = () => {
-    const waiting: (() => void)[] = [];
-    return <T>(work: () => T): Promise<T> =>
-      new Promise((resolve) => {
-        if (waiting.push(() => resolve(work())) === tenants.length) for (const begin of waiting) begin();
-      });
-  };
   const [around, inside] = [sharedQueue(), sharedQueue()];
   const sends = async (): Promise<string[]> => [tenant(), (await step.delay('x')).id];
   const queued = app.task('queued', { middleware: (_task, next) => around(next) }, sends);
@@ -137,6 +151,34 @@ test("behind a shared queue, a middleware's next() and a class's request keep th
       expect(await (await as(name, () => own.delay())).get(WAIT)).toBe(name);
     }),
   );
+});
+
+test('behind a shared queue, the methods of a task send and call in its own scope', async () => {
+  const { app, runs, step, as, start } = await shop();
+  const uses: Record<string, (task: TaskContext, send: () => Promise<string>, label: string) => Promise<unknown>> = {
+    call: (task, _send, label) => task.call('child', step.s(label)),
+    step: (task, send) => task.step('send', send),
+    item: (task, send) => task.processWithCheckpoints([1], send),
+    cursor: (task, send) =>
+      task.processWithCursor({ start: 0, read: (after) => (after === 0 ? [1] : []), cursorOf: Number }, send),
+    resource: (task, send) => task.resource({ open: send }),
+    addToChord: (task, _send, label) => task.addToChord(step.s(label)),
+  };
+  const queues = new Map(Object.keys(uses).map((use) => [use, sharedQueue()]));
+  const queued = app.task('queued', { bind: true }, async (task, use: string, name: string) => {
+    const label = `${use} of ${name} for`;
+    await queues.get(use)?.(() => uses[use]?.(task, async () => (await step.delay(label)).id, label));
+  });
+  await start(30);
+  const calls = Object.keys(uses).flatMap((use) => tenants.map((name) => [use, name] as const));
+  await Promise.all(
+    calls.map(async ([use, name]) =>
+      (await as(name, () => chord([queued.s(use, name)], step.si('body')).applyAsync())).get(WAIT),
+    ),
+  );
+  const sent = (): string[] => runs.filter((run) => !run.startsWith('body'));
+  await until('all calls have run', () => sent().length === calls.length);
+  expect(sent().sort()).toEqual(calls.map(([use, name]) => `${use} of ${name} for ${name}`).sort());
 });
 
 test('a worker reads the scope of a unique call whose sender has acquired no key', async () => {

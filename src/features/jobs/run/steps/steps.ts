@@ -4,7 +4,7 @@
  */
 import type { CoreApp } from '../../../../client/app.ts';
 import { warnOnce } from '../../../../log/warn-once.ts';
-import { findCurrentTask, partsOf } from '../../../../tasks/context/context.ts';
+import { findCurrentTask, runAsCurrent, partsOf } from '../../../../tasks/context/context.ts';
 import { cutReason, untilCut } from '../../../../tasks/context/cut.ts';
 import { returnedIn } from '../../../../tasks/context/returned.ts';
 import { isInHook, isLate } from '../../../../tasks/context/write-guard.ts';
@@ -123,7 +123,10 @@ export class Steps {
     const { location } = this.#root;
     location.block.hasParts = true;
     const activity = location.activity.open(work.kind, name);
-    const step = activity.track(this.#start(name, work, location, activity) as Promise<Result>);
+    // Behind a shared queue, the caller has the context of another run, and so of another tenant. The step enters its own
+    // run only now, because that foreign context is also how `location` tells that the caller is lost.
+    const start = (): Promise<unknown> => this.#start(name, work, location, activity);
+    const step = activity.track(runAsCurrent(this.#ports.task, start) as Promise<Result>);
     if (work.kind === 'step') return step;
     // Handlers start a call early and await it later. Its error must not end the process in between.
     void Promise.prototype.then.call(step, undefined, (error: unknown) => {
@@ -177,7 +180,7 @@ export class Steps {
         throw interrupting(parent, secondLoopError(kind));
       if (location.isLost || (beside !== undefined && (await this.#isBesideAnother(path, beside))))
         throw interrupting(parent, lostLoopError(kind));
-      const result = await run(place);
+      const result = await runAsCurrent(task, () => run(place));
       parent.unfinishedLoops.delete(activity);
       return result;
     };
