@@ -7,8 +7,11 @@ import { forwarded } from '../protocol/forwarding.ts';
 import { Tuple } from '../protocol/values/python-repr.ts';
 import { isCustomRepr } from '../protocol/values/saferepr.ts';
 import { withoutCredentials } from '../util/values/credentials.ts';
+import { STARS } from '../util/values/masked-text.ts';
+import { isCredentialName } from '../util/values/secret-names.ts';
+import { secretPositions } from '../tasks/arguments/secret-positions.ts';
 import { describeError } from '../tasks/outcome/failure.ts';
-import type { TaskContext } from '../tasks/context/context.ts';
+import { partsOf, type TaskContext } from '../tasks/context/context.ts';
 import type { DueEntry, Headers, Instrument, RunEnd, Settled } from '../tasks/tracing/instrument.ts';
 import type { SentrySdk } from '../tasks/tracing/sentry-sdk.ts';
 import { markAsDistinct, unreported } from './duplicates.ts';
@@ -142,11 +145,17 @@ export class SentryInstrument implements Instrument {
   }
 
   /** A sender's own `argsrepr` or `kwargsrepr` stands in for the arguments that it hides. */
-  #shownArguments({ app, request: { args, kwargs, argsrepr, kwargsrepr } }: TaskContext): object {
-    const { celeriacHideArguments: isHidden, taskReprMaxlevels: levels } = (app as { readonly config: Config }).config;
+  #shownArguments(task: TaskContext): object {
+    const { args, kwargs, argsrepr, kwargsrepr } = task.request;
+    const { config } = task.app as { readonly config: Config };
+    const { celeriacHideArguments: isHidden, taskReprMaxlevels: levels, celeriacSecretNames: secretNames } = config;
     if (isHidden || this.#sdk.getClient()?.getOptions().dataCollection?.queues === false) return {};
+    const isSecret = secretPositions(partsOf(task).task.parameters ?? [], (name) =>
+      isCredentialName(name, secretNames),
+    );
+    const shown = isSecret === undefined ? args : args.map((value, index) => (isSecret(index) ? STARS : value));
     return {
-      args: withoutCredentials(isCustomRepr(argsrepr, new Tuple(forwarded(args)), levels) ? argsrepr : args),
+      args: withoutCredentials(isCustomRepr(argsrepr, new Tuple(forwarded(args)), levels) ? argsrepr : shown),
       kwargs: withoutCredentials(isCustomRepr(kwargsrepr, forwarded(kwargs), levels) ? kwargsrepr : kwargs),
     };
   }

@@ -2,6 +2,7 @@
 import type { Config } from '../../config/config.ts';
 import { maskedPositions } from '../../util/values/masked-text.ts';
 import { isSecretName } from '../../util/values/secret-names.ts';
+import { secretPositions } from '../../tasks/arguments/secret-positions.ts';
 import type { TaskDefinition } from '../../tasks/task.ts';
 
 /** Returns the `repr` of a task's positional arguments as it may be shown. */
@@ -10,11 +11,8 @@ export type ArgumentMask = (taskName: string | null | undefined, args: string) =
 export function argumentMaskOf(config: Config, tasks: Iterable<TaskDefinition>): ArgumentMask {
   const secretsByTask = new Map<string | null | undefined, (index: number) => boolean>();
   for (const { name, parameters } of tasks) {
-    const positional = parameters.filter(({ kind }) => kind !== 'keywords');
-    const secrets = positional.map((parameter) => isSecretName(parameter.name, config.celeriacSecretNames));
-    if (!secrets.includes(true)) continue;
-    const restAt = positional.findIndex(({ kind }) => kind === 'rest' || kind === 'varargs');
-    secretsByTask.set(name, (index) => secrets[restAt === -1 ? index : Math.min(index, restAt)] === true);
+    const isSecret = secretPositions(parameters, (parameter) => isSecretName(parameter, config.celeriacSecretNames));
+    if (isSecret !== undefined) secretsByTask.set(name, isSecret);
   }
   return (taskName, args) => {
     const isSecret = secretsByTask.get(taskName);

@@ -26,7 +26,23 @@ export function addSecretNames(names: SecretNames): void {
 export function withoutCredentials(value: string): string;
 export function withoutCredentials(value: unknown): unknown;
 export function withoutCredentials(value: unknown): unknown {
-  return typeof value === 'string' ? textWithoutCredentials(value, secretNames) : maskedTree(value);
+  return typeof value === 'string' ? maskedString(value) : maskedTree(value);
+}
+
+/** A mask inside a string of JSON can take that string's closing quote. Such JSON is masked as data instead. */
+function maskedString(text: string): string {
+  const masked = textWithoutCredentials(text, secretNames);
+  if (masked === text || !/^\s*[[{]/u.test(text) || parsedJson(masked) !== undefined) return masked;
+  const data = parsedJson(text);
+  return data === undefined ? masked : JSON.stringify(maskedTree(data));
+}
+
+function parsedJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
 }
 
 function maskedTree(root: unknown): unknown {

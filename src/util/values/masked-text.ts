@@ -3,6 +3,7 @@ import { cutText } from './cut-text.ts';
 import { isCredentialName, isSecretName, isSecretLabel, mayNameCredential, type SecretNames } from './secret-names.ts';
 import {
   closingQuotes,
+  endOfArgument,
   endOfBare,
   endOfElement,
   endOfEncoded,
@@ -26,7 +27,11 @@ interface Notation {
   readonly mask: string;
 }
 
-type NameTest = (name: string, notation: Notation) => boolean;
+interface Rules {
+  readonly isSecret: (name: string, notation: Notation) => boolean;
+  /** See `ValueContext`. */
+  readonly isFinal: boolean;
+}
 
 /** What follows the name of a nested form field, as in `user[password]`. The brackets can be percent-encoded. */
 const SUBSCRIPTS = /(?:(?:\[|%(?:25)?5[Bb])[\w.-]{0,100}(?:\]|%(?:25)?5[Dd])){0,5}/u;
@@ -56,9 +61,9 @@ const NOTATIONS: readonly Notation[] = [
   {
     pattern: anyOf(
       // A pair, or neighbors in a flat list of headers: `('Cookie', '...')`.
-      /['"]([\w.-]{1,100}SUBSCRIPTS)['"], ?(?=b?['"])(?!b?['"][\w.-]{1,100}['"]:)/u,
+      /['"]([\w.-]{1,100}SUBSCRIPTS)['"],\s{0,40}(?=b?['"])(?!b?['"][\w.-]{1,100}['"]:)/u,
       // A name and a value as two fields: `{'name': 'Cookie', 'value': ...}`.
-      /['"]([\w.-]{1,100}SUBSCRIPTS)['"], ?['"]?[Vv]alue['"]?: ?/u,
+      /['"]([\w.-]{1,100}SUBSCRIPTS)['"],\s{0,40}['"]?[Vv]alue['"]?: ?/u,
     ),
     signs: ["',", '",'],
     isSecret: isSecretLabel,
@@ -93,6 +98,14 @@ const NOTATIONS: readonly Notation[] = [
     mask: STARS,
   },
   {
+    // An option of a command: `--password abc1`. A plain word may be prose, as in `--password is required`.
+    pattern: /(?<![\w-])(--(?!no-|ask-)[\w-]{1,100}) (?![\s<[(-]|[a-z]{1,12}(?![\w=+/@!#$%-]))/gu,
+    signs: ['--'],
+    isSecret: isCredentialName,
+    endOf: endOfArgument,
+    mask: STARS,
+  },
+  {
     // A parameter of a URL that is itself a parameter: `?next=%2Fa%3Ftoken%3Dabc`.
     pattern: anyOf(/(?<=^|[^\w.%-]|%(?:25|(?!25))[\dA-Fa-f]{2})([\w.-]{1,100}SUBSCRIPTS)%(?:25)?3[Dd]/u),
     signs: ['%'],
@@ -110,11 +123,14 @@ const NOTATIONS: readonly Notation[] = [
   },
 ];
 
-/** A password can contain an unencoded `/`, unless it then reads as a port and a path: `https://host:8080/@ann`. */
+/** A password can contain an unencoded `/`, unless it then reads as a port and a path or query: `https://host:8080/@ann`. */
 const URL_PASSWORD =
-  /(:\/\/[^\s:/@'"[]*:)(?:[^\s/'"]+|(?!\d{1,5}[/?#,;])[^\s/@'"]{0,256}\/[^\s@'"]{0,256}(?:@[^\s/'"]{0,256})?)@/gu;
-/** Secrets that are recognized without a name: a bearer token, a JSON Web Token, and the key in a query. */
-const TOKEN = /(?<=\bBearer )[\w.~+/=-]{16,}|\beyJ[\w-]{8,}\.eyJ[\w.-]*|(?<=[?&]key=)[\w-]{16,}/gu;
+  /(:\/\/[^\s:/@'"[]*:)(?!\d{1,5}\?[\w.%[\]-]{1,100}=)(?:[^\s/'"]+|(?!\d{1,5}[/?#,;])[^\s/@'"]{0,256}\/[^\s@'"]{0,256}(?:@[^\s/'"]{0,256})?)@/gu;
+/** Secrets that are recognized without a name: a bearer token, a JSON Web Token, the key in a query, and a token as a URL's user. */
+const TOKEN =
+  /(?<=\bBearer )[\w.~+/=-]{16,}|\beyJ[\w-]{8,}\.eyJ[\w.-]*|(?<=[?&]key=)[\w-]{16,}|(?<=https:\/\/)(?:gh[pousr]_\w+(?=[:@])|[\w-]{24,}(?=@))/gu;
+/** The closing quote of a name in JSON, which is escaped if that JSON is inside a string. */
+const JSON_QUOTE = /\\{0,2}"(?=[:,]\s*$)/u;
 /** Matches the start of a text such as `task "get_token": no such user`, in which the quoted name is no key. */
 const QUOTED_SUBJECT = /^(?:task|step) "[^"]*": [^'"\\[{]/u;
 /** How often a text is scanned for nested values. Beyond that, all the rest is masked, which keeps the time linear. */
@@ -127,31 +143,34 @@ const MAX_SCANS = 8;
  * @param secretNames - the setting `celeriac_secret_names`
  */
 export function maskedText(input: string, maxLength: number, secretNames: SecretNames): string {
-  const isSecret: NameTest = (name, notation) => notation.isSecret(name, secretNames);
-  if (input.length <= maxLength) return maskedStart(input, maxLength, isSecret);
-  return `${maskedStart(input, Math.max(0, maxLength - 3), isSecret)}...`;
+  const rules: Rules = { isSecret: (name, notation) => notation.isSecret(name, secretNames), isFinal: false };
+  if (input.length <= maxLength) return maskedStart(input, maxLength, rules);
+  return `${maskedStart(input, Math.max(0, maxLength - 3), rules)}...`;
 }
 
-/** Like `maskedText`, but only for the names of credentials. */
+/** Like `maskedText`, but only for the names of credentials, and each mask ends with its secret. */
 export function textWithoutCredentials(text: string, secretNames: SecretNames): string {
   if (!mayNameCredential(text, secretNames) && !text.includes('://') && !text.includes('eyJ')) return text;
-  return maskedStart(text, Infinity, (name, { isCredential = isCredentialName }) => isCredential(name, secretNames));
+  return maskedStart(text, Infinity, {
+    isSecret: (name, { isCredential = isCredentialName }) => isCredential(name, secretNames),
+    isFinal: true,
+  });
 }
 
-function maskedStart(input: string, maxLength: number, isSecret: NameTest): string {
+function maskedStart(input: string, maxLength: number, rules: Rules): string {
   const text = cutText(
     input.includes('://') ? input.slice(0, 2 * maxLength).replace(URL_PASSWORD, '$1**@') : input,
     maxLength,
   );
   let masked = '';
   let done = 0;
-  for (const { start, end, mask } of findSecrets(text, isSecret)) {
+  for (const { start, end, mask } of findSecrets(text, rules)) {
     if (start > done) masked += text.slice(done, start) + mask;
     // A value can lie inside an earlier one. Moving `done` backward would then reveal the rest of the earlier value.
     done = Math.max(done, end);
   }
   masked += text.slice(done);
-  return /Bearer |eyJ|key=/u.test(masked) ? masked.replace(TOKEN, STARS) : masked;
+  return /Bearer |eyJ|key=|@/u.test(masked) ? masked.replace(TOKEN, STARS) : masked;
 }
 
 /**
@@ -181,12 +200,12 @@ function readingsOf(name: string): string[] {
 }
 
 /** Returns the positions of the values with secret names, ordered by their start. They can overlap. */
-function findSecrets(text: string, isSecret: NameTest): { start: number; end: number; mask: string }[] {
+function findSecrets(text: string, { isSecret, isFinal }: Rules): { start: number; end: number; mask: string }[] {
   const found = [];
   let closing: Uint32Array | undefined;
   let budget = MAX_SCANS * text.length;
   for (const notation of NOTATIONS) {
-    const { pattern, signs, endOf, mask } = notation;
+    const { pattern, signs, endOf } = notation;
     if (!signs.some((sign) => text.includes(sign))) continue;
     pattern.lastIndex = 0;
     for (let match = pattern.exec(text); match !== null; match = pattern.exec(text)) {
@@ -200,9 +219,10 @@ function findSecrets(text: string, isSecret: NameTest): { start: number; end: nu
       closing ??= closingQuotes(text);
       const limit = closing[start] || text.length;
       const isInString = limit < text.length;
-      const end = budget < 0 ? text.length : endOf(text.slice(0, limit), start, { name, isInString });
+      const end = budget < 0 ? text.length : endOf(text.slice(0, limit), start, { name, isInString, isFinal });
       budget -= end - start;
-      // JSON that is masked already keeps its quotes.
+      // Masked JSON stays JSON, because a caller may parse the message of an error.
+      const mask = notation.mask.replaceAll("'", JSON_QUOTE.exec(match[0])?.[0] ?? "'");
       if (end > start && text.slice(start, end) !== `"${STARS}"`) found.push({ start, end, mask });
     }
   }

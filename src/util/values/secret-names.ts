@@ -50,7 +50,7 @@ export function isSecretLabel(name: string, secretNames: SecretNames): boolean {
 
 /** Most keys are those of files, caches or rows, and a bare `signature` is usually a task's. */
 const ORDINARY =
-  /^_(?:pass|signature)_$|(?<!_(?:api|app|access|account|auth|client|encryption|license|master|private|secret|signing|subscription))_key_$/u;
+  /^_(?:pass|signature)_$|(?<!_(?:api|app|access|account|auth|client|encryption|license|master|private|secret|signing|subscription|anthropic|aws|mailgun|openai|sendgrid|stripe))_key_$/u;
 
 /** Matches each text in which a credential can have a name, and few others. */
 const STEMS = new RegExp(`token|key|secret|pass|signature|credential|pin|${WORDS.replaceAll('_?', '.?')}`, 'iu');

@@ -1,6 +1,7 @@
 /**
  * Finds where a value ends in a `repr` or an error message, so that masking removes the value and nothing after it.
- * Each function takes the index at which the value starts. Where the syntax is ambiguous, it returns the later end.
+ * Each function takes the index at which the value starts. Where the syntax is ambiguous, it returns the later end,
+ * unless the context `isFinal`.
  */
 
 /** The start of another `name=value` pair in a query, a connection string or a log line. */
@@ -21,12 +22,22 @@ const STRING = /(?<=(?:^|[([{=]|[,:] )b?)(['"])(?:\\.|(?!\1)[^\\\n])*(\1(?=,[ )]
 const DOUBLED_ESCAPE = /\\\\\\?./uy;
 /** A quote after `=` that closes a string instead of opening one, as in `{"url": "/a?token=", "page": 7}`. */
 const END_OF_JSON_STRING = /(?<==)"(?:, ?"|[\]}]{1,9}$)/uy;
+/** The word before the credentials, as in `Bearer abc`. */
+const SCHEME = /(?:basic|bearer|digest|token|api-?key|key|negotiate|ntlm|oauth) +/iuy;
+/** A header's first word, with its further parameters or cookies: `user="a b", response="c"`, `a=1; b=2`. */
+const HEADER_WORD = /(?:"[^"]*"|[,;] +(?=[\w.%-]{1,100}=)|\S)*/uy;
+/** Two plain words, as in `Authorization: declined by issuer`. */
+const PROSE = /[A-Za-z][a-z]{0,15},? (?:[a-z]{1,12}(?![\w=+/-])|\()/uy;
+/** A space after a string or a container. A brace may still belong to the value, as in `[Object: null prototype] {`. */
+const AFTER_LITERAL = /(?<=['"`\]}])[.:;]?\s(?!\{)/uy;
 const MAX_ELEMENT_LENGTH = 4096;
 
 export interface ValueContext {
   readonly name: string;
   /** True if the value is inside a string. The text then ends where that string does. */
   readonly isInString: boolean;
+  /** True if nobody can read the original. The value then ends with its word, because an error's diagnosis may follow. */
+  readonly isFinal?: boolean;
 }
 
 function matchAt(pattern: RegExp, text: string, at: number): string | undefined {
@@ -45,8 +56,17 @@ export function closingQuotes(text: string): Uint32Array {
   return closing;
 }
 
-export function endOfHeader(text: string, start: number): number {
-  return start + (matchAt(HEADER_VALUE, text, start)?.length ?? 0);
+export function endOfHeader(text: string, start: number, { name, isFinal }: ValueContext): number {
+  const value = matchAt(HEADER_VALUE, text, start) ?? '';
+  if (isFinal !== true) return start + value.length;
+  let scheme = matchAt(SCHEME, value, 0);
+  // These two names are also ordinary words, and any word can be the scheme of an authorization.
+  if (scheme === undefined && /(?:authorization|^cookie)$/iu.test(name)) {
+    if (matchAt(PROSE, value, 0) !== undefined) return start;
+    scheme = /^[A-Za-z][\w-]{0,19} +/u.exec(value)?.[0];
+  }
+  const at = scheme?.length ?? 0;
+  return start + at + (matchAt(HEADER_WORD, value, at)?.length ?? 0);
 }
 
 export function endOfEncoded(text: string, start: number): number {
@@ -54,13 +74,21 @@ export function endOfEncoded(text: string, start: number): number {
 }
 
 /** Returns the end of the unquoted value in `name=value`. */
-export function endOfBare(text: string, start: number, { name }: ValueContext): number {
-  const isWord = name.startsWith('--') || /[?&]/u.test(text.charAt(start - name.length - 2));
+export function endOfBare(text: string, start: number, { name, isFinal = false }: ValueContext): number {
+  const before = text.charAt(start - name.length - 2);
+  // A connection string can have a space in a value: `Server=db;Password=two words;`.
+  const isWord = name.startsWith('--') || /[?&]/u.test(before) || (isFinal && before !== ';');
   const ends = isWord ? [NEXT_PAIR, AFTER_BARE, AFTER_WORD] : [NEXT_PAIR, AFTER_BARE];
-  let at = start;
+  let at = start + (matchAt(SCHEME, text, start)?.length ?? 0);
   while (at < text.length && ends.every((end) => matchAt(end, text, at) === undefined))
     at += text.startsWith('\\\\', at) || text.startsWith("\\'", at) ? 2 : 1;
   return at;
+}
+
+/** Returns the end of a command's argument. */
+export function endOfArgument(text: string, start: number, value: ValueContext): number {
+  const isQuoted = /^\\{0,2}['"]/u.test(text.slice(start, start + 3));
+  return (isQuoted ? endOfLiteral : endOfBare)(text, start, { ...value, isFinal: true });
 }
 
 /** Returns the end of the content of an XML element. */
@@ -75,7 +103,7 @@ export function endOfElement(text: string, start: number, { name }: ValueContext
  * Returns the end of a literal, such as a string, a number or a list: the next comma, line break, pair or closing
  * bracket of its container, or the end of a truncated string.
  */
-export function endOfLiteral(text: string, start: number, { isInString }: ValueContext): number {
+export function endOfLiteral(text: string, start: number, { isInString, isFinal = false }: ValueContext): number {
   if (matchAt(END_OF_JSON_STRING, text, start) !== undefined) return start;
   let depth = 0;
   let quote: string | null = null;
@@ -84,7 +112,8 @@ export function endOfLiteral(text: string, start: number, { isInString }: ValueC
     if (quote !== null) {
       if (character === '\\') at += ((isInString ? matchAt(DOUBLED_ESCAPE, text, at) : undefined)?.length ?? 2) - 1;
       else if (character === quote) quote = null;
-    } else if ('\'"`'.includes(character)) quote = character;
+    } else if (isFinal && depth === 0 && at > start && matchAt(AFTER_LITERAL, text, at) !== undefined) return at;
+    else if ('\'"`'.includes(character)) quote = character;
     else if ('([{'.includes(character)) depth += 1;
     else if (depth === 0 && ',)]}\n'.includes(character)) return at;
     else if (')]}'.includes(character)) depth -= 1;

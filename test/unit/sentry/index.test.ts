@@ -70,10 +70,12 @@ test('an event has neither credentials nor the arguments that their sender has h
   const call = { args: ['4111'] as [string], kwargs: { password: 'abc' } };
   await pay.apply({ ...call, argsrepr: '(<card>,)' });
   await pay.apply({ ...call, argsrepr: "('4111',)", kwargsrepr: '...' });
+  await pay.apply({ args: ['4111', 'abc'] });
   await Sentry.close();
   expect(events.map(({ extra }) => extra?.['celery-job'])).toEqual([
     { task_name: 'pay', args: '(<card>,)', kwargs: { password: '********' } },
     { task_name: 'pay', args: ['4111'], kwargs: '...' },
+    { task_name: 'pay', args: ['4111', '********'], kwargs: {} },
   ]);
   expect(events[0]?.exception?.values?.[0]?.value).toBe('4 digits with password=********');
 });

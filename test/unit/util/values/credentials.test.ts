@@ -19,7 +19,8 @@ test.each<[unknown, unknown]>([
   [new URL('postgres://ann:abc@db/shop'), 'postgres://ann:**@db/shop'],
   ['GET /maps?key=0123456789abcdefgh&api_key=abc&page=2', `GET /maps?key=${STARS}&api_key=${STARS}&page=2`],
   ['sent\nauthorization: Basic abc', `sent\nauthorization: ${STARS}`],
-  ['the body was {"password": "abc"}', `the body was {"password": '${STARS}'}`],
+  ['the body was {"password": "abc"}', `the body was {"password": "${STARS}"}`],
+  [{ OPENAI_KEY: 'abc' }, { OPENAI_KEY: STARS }],
 ])('a credential is masked: %j', (given, masked) => {
   expect(withoutCredentials(given)).toEqual(masked);
 });
@@ -39,9 +40,58 @@ test.each(
     '1 validation error for signup\npassword: too short',
     "tokens=12 key=photos/a.png {'idempotency_key': 'a'}",
     `{"token":"${STARS}"}`,
+    'GET http://api:8080?email=ann@x.org gave 500',
+    'Authorization: declined by issuer (code 51)',
+    'cookie: chocolate chip out of stock',
+    "--password is required, and so is '--token <value>'",
+    'psql --no-password db1 && git clone https://ann@github.com/a/b',
   ].map((value) => [value]) as [unknown][],
 )('other data is returned as it is: %j', (given) => {
   expect(withoutCredentials(given)).toBe(given);
+});
+
+test.each([
+  'Command failed: PGPASSWORD=«pw» pg_dump shop: disk full',
+  "Command failed: PGPASSWORD=«'two words'» pg_dump shop: disk full",
+  'Command failed: mysql --password «S3cret» shop: disk full',
+  'Command failed: mysql --password «"two words"» shop: disk full',
+  'Server=db;Password=«two words»;Port=1',
+  'authorization=«Basic abc» gave 401',
+  'sent Authorization: «Basic abc» and got 401',
+  'Authorization: «SSWS 00abc» gave 401',
+  'Authorization: «Digest user="a b", response="c"» gave 401',
+  'X-Api-Key: «abc» was rejected',
+  'Cookie: «a=1; b=2» has expired',
+  'git clone https://«ghp_abc»@github.com/a/b failed',
+])('a mask ends with its secret: %s', (text) => {
+  const masked = text.replace(/«('?).*»/u, `$1${STARS}$1`);
+  expect(withoutCredentials(text.replace(/[«»]/gu, ''))).toBe(masked);
+});
+
+test.each<[unknown, unknown]>([
+  [
+    { errors: { password: ['is too short'], email: ['is taken'] } },
+    { errors: { password: STARS, email: ['is taken'] } },
+  ],
+  [
+    [['Cookie', 'a=b'], { name: 'Cookie', value: 'a=b' }],
+    [['Cookie', STARS], { name: 'Cookie', value: STARS }],
+  ],
+  [
+    { body: '{"token":"abc","page":7}', n: 1 },
+    { body: `{"token":"${STARS}","page":7}`, n: 1 },
+  ],
+  [
+    { command: "login token='abc'", n: 1 },
+    { command: `login token='${STARS}'`, n: 1 },
+  ],
+  [
+    { url: '/a?token=abc', n: 1 },
+    { url: `/a?token=${STARS}`, n: 1 },
+  ],
+])('masked JSON stays JSON: %j', (given, masked) => {
+  for (const indent of [0, 2])
+    expect(JSON.parse(withoutCredentials(JSON.stringify(given, null, indent)))).toEqual(masked);
 });
 
 test('the copy of an error keeps its class and its other properties, and the original is unchanged', () => {

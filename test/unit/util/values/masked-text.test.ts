@@ -80,7 +80,7 @@ test.each([
   ['GET /a?token=abc failed with 401', 'GET /a?token=******** failed with 401'],
   ["can't log in with password=', x'", "can't log in with password='********'"],
   ['<w:Password Type="t"><![CDATA[a<b]]></w:Password>', '<w:Password Type="t">********</w:Password>'],
-  [String.raw`('{"password": "a\\", b", "n": 1}', 7)`, `('{"password": '********', "n": 1}', 7)`],
+  [String.raw`('{"password": "a\\", b", "n": 1}', 7)`, `('{"password": "********", "n": 1}', 7)`],
   [`Login(password="}'a", n=1)`, "Login(password='********', n=1)"],
   ["('Bearer 0123456789abcdef0123', 7)", "('Bearer ********', 7)"],
   ["('eyJhbGciOiJub25lIn0.eyJzdWIiOiIxIn0.c2ln', 7)", "('********', 7)"],
