@@ -5,7 +5,7 @@
  */
 
 import { lineStyle, supportsColor, type Templates } from './log/format.ts';
-import { IS_BUILT_IN, readMessage, readFields } from './log/normalize-args.ts';
+import { IS_BUILT_IN, readMessage, readFields, taskFieldsIn, withoutClashes } from './log/normalize-args.ts';
 import { SEVERITY, severityOf, type LogLevel, type LogMethod } from './log/levels.ts';
 import { BoundedStderr } from './log/bounded-stderr.ts';
 import { WatchedFile } from './log/watched-file.ts';
@@ -210,7 +210,7 @@ class CeleriacLogger implements Logger {
   /** The arguments are typed `unknown` because JavaScript callers can pass any value. */
   #write(level: LogMethod, message: unknown, rawFields: unknown): void {
     const fields = readFields(message, rawFields);
-    const all = this.#hasFields ? { ...this.#fields, ...fields } : fields;
+    const all = this.#hasFields ? { ...this.#fields, ...withoutClashes(fields, taskFieldsIn(this.#fields)) } : fields;
     this.sink.write(level, readMessage(message), all, this.#isTask);
   }
 }

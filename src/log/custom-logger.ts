@@ -1,7 +1,7 @@
 /** A logger that an application can supply: a winston logger, a pino logger, or any object that implements `Logger`. */
 import type { Logger } from '../log.ts';
 import { createLogMethods } from './adapter.ts';
-import { IS_BUILT_IN, readFields } from './normalize-args.ts';
+import { IS_BUILT_IN, readFields, taskFieldsIn, withoutClashes } from './normalize-args.ts';
 import { fromPino, isPino, type PinoLogger } from './pino.ts';
 import { fromWinston, isWinston, type WinstonLogger } from './winston.ts';
 
@@ -14,13 +14,13 @@ export function adaptLogger(logger: CustomLogger): Logger {
 }
 
 /** The loggers of `createLogger` mask their lines themselves. */
-function masking(logger: Logger): Logger {
+function masking(logger: Logger, own: readonly string[] = []): Logger {
   if (IS_BUILT_IN in logger) return logger;
   return {
     ...createLogMethods((method, message, fields, error) =>
-      logger[method](message, error === undefined ? fields : { ...fields, error }),
+      logger[method](message, withoutClashes(error === undefined ? fields : { ...fields, error }, own)),
     ),
-    child: (fields) => masking(logger.child(readFields('', fields))),
+    child: (fields) => masking(logger.child(readFields('', fields)), [...own, ...taskFieldsIn(fields)]),
     isEnabled: (method) => logger.isEnabled(method),
   };
 }

@@ -1,7 +1,7 @@
 /** Adapts a pino logger to celeriac's Logger interface. winston.ts does the same for winston. */
 import type { Logger } from '../log.ts';
 import { createLogMethods } from './adapter.ts';
-import { DESCRIBED_ERROR, readFields, withoutClashes } from './normalize-args.ts';
+import { DESCRIBED_ERROR, readFields, taskFieldsIn, withoutClashes } from './normalize-args.ts';
 import type { LogMethod } from './levels.ts';
 
 type PinoMethod = (fields: object, message: string) => void;
@@ -36,19 +36,20 @@ export function isPino(value: unknown): value is PinoLogger {
   return METHODS.every((method) => typeof (value as Record<string, unknown>)[method] === 'function');
 }
 
-export function fromPino(pino: PinoLogger): Logger {
+export function fromPino(pino: PinoLogger, own = OWN_NAMES): Logger {
   const levelOf = (method: LogMethod): Exclude<LogMethod, 'critical'> | 'fatal' =>
     method === 'critical' ? 'fatal' : method;
   return {
     // Pass the error under the name `err`, because that is the field for which pino logs an error's type and stack.
     ...createLogMethods((method, message, fields, error) => {
-      const { [DESCRIBED_ERROR]: described, ...others } = withoutClashes(fields, OWN_NAMES) as {
+      const { [DESCRIBED_ERROR]: described, ...others } = withoutClashes(fields, own) as {
         readonly [DESCRIBED_ERROR]?: Error;
       };
       const err = error ?? described;
       pino[levelOf(method)](err === undefined ? others : { ...others, err }, message);
     }),
-    child: (fields) => fromPino(pino.child(withoutClashes(readFields('', fields), OWN_NAMES))),
+    child: (fields) =>
+      fromPino(pino.child(withoutClashes(readFields('', fields), own)), [...own, ...taskFieldsIn(fields)]),
     isEnabled: (method) => pino.isLevelEnabled(levelOf(method)),
   };
 }

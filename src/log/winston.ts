@@ -6,7 +6,7 @@ import type { Logger } from '../log.ts';
 import { innerErrors } from '../util/values/inner-errors.ts';
 import { createLogMethods } from './adapter.ts';
 import type { LogMethod } from './levels.ts';
-import { readFields, withoutClashes } from './normalize-args.ts';
+import { readFields, taskFieldsIn, withoutClashes } from './normalize-args.ts';
 
 /** The members of a winston logger that celeriac uses. Any winston logger has them. */
 export interface WinstonLogger {
@@ -40,7 +40,7 @@ export function isWinston(value: unknown): value is WinstonLogger {
   return typeof levels === 'object' && [log, child, isLevelEnabled].every((method) => typeof method === 'function');
 }
 
-export function fromWinston(winston: WinstonLogger): Logger {
+export function fromWinston(winston: WinstonLogger, own = OWN_NAMES): Logger {
   const levelOf = (method: LogMethod): string =>
     NAMES[method].find((name) => Object.hasOwn(winston.levels, name)) ?? method;
   return {
@@ -53,9 +53,10 @@ export function fromWinston(winston: WinstonLogger): Logger {
           : error === undefined
             ? {}
             : { error };
-      winston.log({ ...withoutClashes(fields, OWN_NAMES), ...thrown, level: levelOf(method), message });
+      winston.log({ ...withoutClashes(fields, own), ...thrown, level: levelOf(method), message });
     }),
-    child: (fields) => fromWinston(winston.child(withoutClashes(readFields('', fields), OWN_NAMES))),
+    child: (fields) =>
+      fromWinston(winston.child(withoutClashes(readFields('', fields), own)), [...own, ...taskFieldsIn(fields)]),
     isEnabled: (method) => winston.isLevelEnabled(levelOf(method)),
   };
 }

@@ -440,3 +440,14 @@ test("a field never replaces a JSON line's own, and the methods work unbound", (
     'fields.message': 'card declined',
   });
 });
+
+test("a field never replaces the fields of the line's task", () => {
+  const { logger, text } = logTo({ format: 'json' });
+  logger.child({ task_id: '1', task_name: 'pay' }).error('failed', { task_id: '2', task_name: 'mail' });
+  expect(JSON.parse(text())).toMatchObject({
+    task_id: '1',
+    task_name: 'pay',
+    'fields.task_id': '2',
+    'fields.task_name': 'mail',
+  });
+});

@@ -68,3 +68,9 @@ test("a field never replaces the line's own", () => {
   fromPino(logger).child({ level: 'gold' }).error('failed', { msg: 'declined' });
   expect(lines).toEqual([{ level: 50, msg: 'failed', 'fields.level': 'gold', 'fields.msg': 'declined' }]);
 });
+
+test("a field never replaces or repeats the fields of the line's task", () => {
+  const { logger, lines } = keeping();
+  fromPino(logger).child({ task_id: '1', task_name: 'pay' }).error('failed', { task_id: '2' });
+  expect(lines).toEqual([{ level: 50, msg: 'failed', task_id: '1', task_name: 'pay', 'fields.task_id': '2' }]);
+});

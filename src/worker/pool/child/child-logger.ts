@@ -2,7 +2,15 @@
  * The logger used in a pool's child process or thread. It forwards each line to the worker, which writes all lines to
  * one log in order.
  */
-import { errorNameAndMessage, errorText, fieldsToJson, readMessage, readFields } from '../../../log/normalize-args.ts';
+import {
+  errorNameAndMessage,
+  errorText,
+  fieldsToJson,
+  readMessage,
+  readFields,
+  taskFieldsIn,
+  withoutClashes,
+} from '../../../log/normalize-args.ts';
 import { SEVERITY, type LogMethod } from '../../../log/levels.ts';
 import type { LogFields, Logger } from '../../../log.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
@@ -44,7 +52,8 @@ export class ChildLogger implements Logger {
   #write(level: LogMethod, message: unknown, given: unknown): void {
     if (!this.isEnabled(level)) return;
     const head: ChildLine = [level, readMessage(message), this.#isTask];
-    const { error, ...rest } = { ...this.#fields, ...readFields(message, given) };
+    const added = withoutClashes(readFields(message, given), taskFieldsIn(this.#fields));
+    const { error, ...rest } = { ...this.#fields, ...added };
     const fields = error === undefined ? rest : { ...rest, error: [...errorNameAndMessage(error), errorText(error)] };
     this.#options.send({ kind: FRAME.log, seq: 0, head: JSON.stringify(head), body: fieldsToJson(fields) });
   }
