@@ -1,14 +1,21 @@
 /** Checks a large JSON text before it is parsed. `JSON.parse` builds the whole value, however deep or large it is. */
-import { DecodeError } from '../../errors.ts';
+import { isAscii } from 'node:buffer';
 import { decodeUtf8 } from '../values/bytes.ts';
 import { DecodeMemory, Size } from '../values/decode-memory.ts';
 import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
+import { DecodeLimitError } from '../values/unsupported-value.ts';
 
 /** The value of a shorter text takes at most 8 MiB, and its depth is checked after parsing. */
 const MIN_CHECKED_LENGTH = 256 * 1024;
 
+/** `JSON.parse` gives an object just the room for its members. This is one with a single member. */
+const RECORD_BYTES = 32;
+/** A member's number that has a fraction is a separate object. */
+const FRACTION_BYTES = 16;
+
 const QUOTE = 0x22;
 const COMMA = 0x2c;
+const DOT = 0x2e;
 const COLON = 0x3a;
 const OPEN_ARRAY = 0x5b;
 const BACKSLASH = 0x5c;
@@ -20,21 +27,26 @@ const CLOSE_OBJECT = 0x7d;
 export function parsableJson(data: Uint8Array | string): string {
   if (data.length < MIN_CHECKED_LENGTH) return typeof data === 'string' ? data : decodeUtf8(data);
   const memory = new DecodeMemory();
-  if (typeof data !== 'string') memory.reserve(data.length);
+  // Node.js keeps a long ASCII text outside the heap.
+  if (typeof data !== 'string' && !isAscii(data)) memory.reserve(data.length);
   const text = typeof data === 'string' ? data : decodeUtf8(data);
+  let isMember = false;
   for (let at = 0, depth = 0; at < text.length; at += 1) {
     const code = text.charCodeAt(at);
     if (code === QUOTE) {
       const start = at;
       at = closingQuote(text, start);
       // Objects of one shape share their keys.
-      if (text.charCodeAt(at + 1) !== COLON) memory.reserve(Size.text - Size.scalar + at - start);
+      isMember = text.charCodeAt(at + 1) === COLON;
+      if (!isMember) memory.reserve(Size.text - Size.scalar + at - start);
     } else if (code === COMMA) memory.reserve(Size.scalar);
+    else if (code === DOT && isMember) memory.reserve(FRACTION_BYTES);
     else if (code === CLOSE_ARRAY || code === CLOSE_OBJECT) depth -= 1;
     else if (code === OPEN_ARRAY || code === OPEN_OBJECT) {
       depth += 1;
-      if (depth > MAX_READ_DEPTH) throw new DecodeError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
-      memory.reserve(Size.list);
+      if (depth > MAX_READ_DEPTH) throw new DecodeLimitError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
+      isMember = false;
+      memory.reserve(code === OPEN_OBJECT && text.charCodeAt(at + 1) === QUOTE ? RECORD_BYTES : Size.list);
     }
   }
   return text;

@@ -7,6 +7,7 @@
  * uses it only for input that `JSON.parse` would reject or parse differently.
  */
 import { DecodeError } from '../../errors.ts';
+import { DecodeMemory, Size } from '../values/decode-memory.ts';
 import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
 import { decodeTyped } from './json-types.ts';
 import { setOwn } from '../values/own-property.ts';
@@ -46,6 +47,8 @@ export interface JsonHooks {
 class JsonParser {
   readonly #text: string;
   readonly #hooks: JsonHooks;
+  /** This parser builds larger objects than `JSON.parse`, for which json-limits.ts has counted. */
+  readonly #memory = new DecodeMemory();
   #at = 0;
   // oxlint-disable-next-line no-control-regex -- control characters are exactly what a JSON string must not hold
   readonly #plainRun = /[^"\\\u0000-\u001f]*/y;
@@ -77,6 +80,14 @@ class JsonParser {
   }
 
   #value(depth: number): unknown {
+    const value = this.#anyValue(depth);
+    if (typeof value === 'string') this.#memory.reserve(Size.text + value.length);
+    else if (typeof value === 'object' && value !== null) this.#memory.reserve(Size.list);
+    else this.#memory.reserve(typeof value === 'number' && !Number.isInteger(value) ? Size.text : Size.scalar);
+    return value;
+  }
+
+  #anyValue(depth: number): unknown {
     switch (this.#text[this.#at]) {
       case '{':
         return this.#object(depth);
@@ -126,7 +137,7 @@ class JsonParser {
       const code = this.#text.charCodeAt(this.#at);
       if (code !== COMMA && code !== CLOSE_ARRAY) this.#fail("',' or ']'");
       this.#at += 1;
-      // V8 gives a growing array room for 17 items, which is more than json-limits.ts has counted for a short one.
+      // V8 gives a growing array room for 17 items, which is more than is counted for a short one.
       if (code === CLOSE_ARRAY) return items.length < 17 ? items.slice() : items;
       this.#skipSpace();
     }

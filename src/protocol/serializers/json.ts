@@ -42,7 +42,10 @@ export function loads(text: string): unknown {
   } catch {
     return parsePythonJson(text); // accepts NaN and Infinity, or throws a precise DecodeError
   }
-  return isAsInPython(value, MAX_READ_DEPTH) ? value : parsePythonJson(text);
+  if (isAsInPython(value, MAX_READ_DEPTH)) return value;
+  // oxlint-disable-next-line no-useless-assignment -- the heap may have no room for both values
+  value = undefined;
+  return parsePythonJson(text);
 }
 
 /** Like `loads`, for a value that user code gets. @throws DecodeError */

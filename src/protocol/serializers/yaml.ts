@@ -14,6 +14,7 @@ import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
 import { formatNumber } from '../values/python-number.ts';
 import { DateTime, PlainDate } from '../values/typed-values.ts';
+import { DecodeLimitError } from '../values/unsupported-value.ts';
 import { constructScalar, resolvePlain, type ScalarTag } from './yaml-scalar.ts';
 
 /**
@@ -22,8 +23,8 @@ import { constructScalar, resolvePlain, type ScalarTag } from './yaml-scalar.ts'
  */
 const MAX_EXPANDED_NODES = 1_000_000;
 
-/** The memory that the `yaml` package takes for each piece of text, as tokens and nodes. A list's item has three or more. */
-const BYTES_PER_LEXEME = { blank: 50, other: 350 };
+/** The memory that the `yaml` package takes for each piece of text, as tokens and nodes. A list's item has two or more. */
+const BYTES_PER_LEXEME = { blank: 80, other: 430 };
 /** A shorter text is harmless, and is not read twice. */
 const MIN_CHECKED_LENGTH = 16_384;
 
@@ -88,9 +89,10 @@ function checkSize(text: string): void {
   let nodes = 0;
   memory.reserve(text.length);
   for (const lexeme of new Lexer().lex(text)) {
-    memory.reserve(BYTES_PER_LEXEME[lexeme.trim() === '' ? 'blank' : 'other']);
+    // This mark only announces the next piece.
+    if (lexeme !== CST.SCALAR) memory.reserve(BYTES_PER_LEXEME[lexeme.trim() === '' ? 'blank' : 'other']);
     if (lexeme === CST.SCALAR || /^["'[{]/u.test(lexeme)) nodes += 1;
-    if (nodes > MAX_EXPANDED_NODES) throw new DecodeError(`YAML has more than ${MAX_EXPANDED_NODES} nodes`);
+    if (nodes > MAX_EXPANDED_NODES) throw new DecodeLimitError(`YAML has more than ${MAX_EXPANDED_NODES} nodes`);
   }
 }
 

@@ -8,3 +8,6 @@ export class UnsupportedValueError extends DecodeError {
   // Callers and stored results know it as a DecodeError.
   override readonly name = 'DecodeError';
 }
+
+/** Content that is refused before it is decoded, because that could exhaust the heap. A worker fails its task. */
+export class DecodeLimitError extends UnsupportedValueError {}

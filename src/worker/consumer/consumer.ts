@@ -10,7 +10,7 @@ import { zoneOf } from '../../config/zone.ts';
 import type { Gates } from './gates.ts';
 import { Receiver, type ReceiverOptions } from './receiver.ts';
 import { createStrategy, type StrategyPorts } from './strategy.ts';
-import { failUnknownTask } from './unknown-task.ts';
+import { failUnknownTask, failUnreadTask } from './unknown-task.ts';
 import type { Uses } from '../gates/components.ts';
 
 type Shared = Uses<'config' | 'nodename' | 'channel' | 'types' | 'settlement'>;
@@ -39,6 +39,8 @@ export function createReceiver(ports: ConsumerPorts): Receiver {
       if (!(await leave(delivery, task.task)))
         await failUnknownTask(delivery, task, error, config.resultExtended, settlement.ports);
     },
+    failRefused: (delivery, task, error) =>
+      failUnreadTask(delivery, task, error, config.resultExtended, settlement.ports),
     leaveToPython: (delivery) => leave(delivery, ANY_PYTHON_TASK, true),
   });
   const strategyPorts: StrategyPorts = {

@@ -15,10 +15,7 @@
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import { isCostlyToDecode, readCrashes, type Crashes } from '../../protocol/crashes.ts';
-import type { Envelope } from '../../protocol/envelope.ts';
-import { scanElements, skipSpace } from '../../protocol/serializers/json-scan.ts';
 import { readHeaders, readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
-import { readTaskPayload } from '../../protocol/forwarding.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import type { CoreGates } from '../gates/core-gates.ts';
 import type { CrashIsolation } from '../gates/crash-isolation.ts';
@@ -30,8 +27,7 @@ import type { Uses } from '../gates/components.ts';
 
 type Shared = Uses<'config' | 'nodename' | 'signal' | 'channel' | 'types' | 'features'>;
 
-export interface DecodeGuardPorts
-  extends Pick<ReceiverOptions, 'logger' | 'background' | 'accept' | 'maxBodyBytes'>, Shared {
+export interface DecodeGuardPorts extends Pick<ReceiverOptions, 'logger' | 'background'>, Shared {
   readonly receiver: Receiver;
   readonly coreGates: Pick<CoreGates, 'checkCrashLimit'>;
   readonly crashIsolation: Pick<CrashIsolation, 'isIsolating'>;
@@ -105,7 +101,11 @@ export class DecodeGuard {
     const type = types.get(String(envelope.headers['task']));
     if (excess <= (type === undefined ? 1 : 0)) return receiver.receiveOne(delivery);
     if (type !== undefined && excess <= 2)
-      return this.#fail(delivery, type, excess === 1 ? await this.#readWithoutArguments(envelope) : NO_BODY);
+      return this.#fail(
+        delivery,
+        type,
+        excess === 1 ? ((await receiver.readWithoutArguments(envelope)) ?? NO_BODY) : NO_BODY,
+      );
     const { message: reason } = poisonError(crashes, config.celeriacMaxCrashes);
     logger.error(`A message of queue "${delivery.queue}" becomes a dead letter: ${reason}`);
     await delivery.deadLetter(reason);
@@ -125,27 +125,10 @@ export class DecodeGuard {
     }
   }
 
-  /** Reads only the callbacks, chain and chord. Only JSON can be skipped without being decoded. */
-  async #readWithoutArguments(envelope: Envelope): Promise<TaskBody> {
-    if (envelope.contentType !== 'application/json') return NO_BODY;
-    const { accept, maxBodyBytes: maxBytes } = this.#ports;
-    try {
-      return readTaskBody(await readTaskPayload(envelope, { accept, maxBytes, rewrite: withoutArguments }));
-    } catch {
-      return NO_BODY;
-    }
-  }
-
   async #record(field: string | null): Promise<void> {
     const { channel, logger } = this.#ports;
     await channel.membership.recordDecoding(field).catch((error: unknown) => {
       logger.warn('Could not record which message is decoded, so a crash may not count against it', { error });
     });
   }
-}
-
-function withoutArguments(body: Buffer | string): Buffer {
-  const text = Buffer.from(body).toString('latin1');
-  const embed = scanElements(text, skipSpace(text, 0)).elements[2];
-  return Buffer.from(`[[], {}, ${embed === undefined ? 'null' : text.slice(embed.start, embed.end)}]`, 'latin1');
 }

@@ -17,9 +17,10 @@ import {
 } from '../../errors.ts';
 import { HIDDEN, JSON_ONLY, sentences, type Logger } from '../../log.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
+import { scanElements, skipSpace } from '../../protocol/serializers/json-scan.ts';
 import { isAccepted } from '../../protocol/serializers/serializers.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
-import { UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
+import { DecodeLimitError, UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
 import {
   isProtocol1Body,
   isTaskMessage,
@@ -37,7 +38,7 @@ import { emitRejected } from '../reporting/worker-signals.ts';
 import type { Strategy } from './strategy.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 
-/** The message fields that are needed to store a failure for an unregistered task. */
+/** The message fields that are needed to store a failure for a task that cannot run. */
 export interface TaskIdentity extends Pick<TaskHeaders, 'id' | 'task' | 'group' | 'groupIndex' | 'parentId'> {
   readonly headers: Readonly<Record<string, unknown>>;
   /** Reads the task's callbacks, chain and chord from the body. Resolves to null if the body cannot be decoded. */
@@ -60,6 +61,8 @@ export interface ReceiverOptions {
   readonly strategyOf: (name: string) => Strategy | undefined;
   /** Handles an unregistered task: leaves it to another worker, or fails it and dead-letters its message. */
   readonly rejectUnknown: (delivery: Delivery, task: TaskIdentity, error: NotRegisteredError) => Promise<void>;
+  /** Fails a task whose content is too large to decode, and dead-letters its message. */
+  readonly failRefused: (delivery: Delivery, task: TaskIdentity, error: DecodeLimitError) => Promise<void>;
   /** Requeues a message for a Python worker. Resolves to false if Python does not consume its queue. */
   readonly leaveToPython: (delivery: Delivery) => Promise<boolean>;
 }
@@ -104,6 +107,17 @@ export class Receiver {
     const body = await this.#decodeBody(envelope);
     if (!isProtocol1Body(body)) throw new UnknownMessage('neither its headers nor its body name a task');
     return liftProtocol1(envelope, body);
+  }
+
+  /** Reads only the callbacks, chain and chord. Only JSON can be skipped without being decoded. */
+  async readWithoutArguments(envelope: Envelope): Promise<TaskBody | null> {
+    if (envelope.contentType !== 'application/json') return null;
+    const { accept, maxBodyBytes: maxBytes } = this.#options;
+    try {
+      return readTaskBody(await readTaskPayload(envelope, { accept, maxBytes, rewrite: withoutArguments }));
+    } catch {
+      return null;
+    }
   }
 
   #decodeBody(envelope: Envelope): unknown {
@@ -189,8 +203,26 @@ export class Receiver {
     else if (error instanceof ContentDisallowedError) logger.error(sentences.contentDisallowed(reason, raw), context);
     else if (error instanceof DecodeError) logger.critical(sentences.decodeError(reason, raw), context);
     else logger.critical(`Receiving a message of queue "${delivery.queue}" failed: ${reason}`, { ...context, error });
-    if (!delivery.isSettled) background.run('quarantining a message', delivery.deadLetter(reason));
+    if (!delivery.isSettled) background.run('quarantining a message', this.#quarantine(delivery, error));
     emitRejected(delivery, error, logger);
+  }
+
+  /** A task that is only too large is a valid call, whose caller waits for an outcome. */
+  async #quarantine(delivery: Delivery, error: unknown): Promise<void> {
+    try {
+      // In protocol 1, the id is inside the content.
+      if (error instanceof DecodeLimitError && isTaskMessage(delivery.decode())) await this.#fail(delivery, error);
+    } finally {
+      if (!delivery.isSettled) await delivery.deadLetter(errorMessage(error));
+    }
+  }
+
+  #fail(delivery: Delivery, error: DecodeLimitError): Promise<void> {
+    const envelope = delivery.decode();
+    const { id, task, group, groupIndex, parentId } = readHeaders(envelope);
+    const readEmbed = async (): Promise<TaskEmbed | null> => (await this.readWithoutArguments(envelope))?.embed ?? null;
+    const identity = { id, task, group, groupIndex, parentId, headers: envelope.headers, readEmbed };
+    return this.#options.failRefused(delivery, identity, error);
   }
 }
 
@@ -204,4 +236,10 @@ function mayPythonRead(delivery: Delivery, error: unknown): boolean {
 function checkContentType({ contentType }: Envelope, accept: ReadonlySet<string>): void {
   if (isAccepted(contentType, accept)) return;
   throw new ContentDisallowedError(`content type ${JSON.stringify(contentType)} is not in accept_content`);
+}
+
+function withoutArguments(body: Buffer | string): Buffer {
+  const text = Buffer.from(body).toString('latin1');
+  const embed = scanElements(text, skipSpace(text, 0)).elements[2];
+  return Buffer.from(`[[], {}, ${embed === undefined ? 'null' : text.slice(embed.start, embed.end)}]`, 'latin1');
 }

@@ -1,11 +1,12 @@
 /**
- * Handles a task that is not registered: stores a failure, fails its chain or chord, and keeps the message as a dead
- * letter. Counterpart: on_unknown_task in celery/worker/consumer/consumer.py, 5.6.3, which drops the message.
+ * Handles a task that is not registered, or too large to decode: stores a failure, fails its chain or chord, and keeps the
+ * message as a dead letter. Counterpart: on_unknown_task in celery/worker/consumer/consumer.py, 5.6.3, which drops the
+ * message.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { NotRegisteredError } from '../../errors.ts';
 import { HIDDEN, sentences } from '../../log.ts';
-import { toWireException } from '../../protocol/exceptions.ts';
+import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { FAILURE } from '../../protocol/states.ts';
 import { emitUnknown } from '../reporting/worker-signals.ts';
@@ -23,11 +24,27 @@ export async function failUnknownTask(
   task: TaskIdentity,
   error: NotRegisteredError,
   resultExtended: boolean,
-  { backend, followUps, features, events, observer, hidesArguments, logger }: SettlementPorts,
+  ports: SettlementPorts,
 ): Promise<void> {
-  const { id, task: name, group: groupId, groupIndex, headers } = task;
-  const exception = toWireException(error);
+  const { observer, hidesArguments, logger } = ports;
+  const { id, task: name } = task;
   logger.error(sentences.unknownTask(name, hidesArguments ? HIDDEN : delivery.raw), { task_id: id, task_name: name });
+  await failUnreadTask(delivery, task, error, resultExtended, ports, `NotRegistered(${pyRepr(name)})`);
+  observer?.unknown();
+  emitUnknown(delivery, task, error, logger);
+}
+
+/** @param shown - the error in the event `task-failed` */
+export async function failUnreadTask(
+  delivery: Delivery,
+  task: TaskIdentity,
+  error: Error,
+  resultExtended: boolean,
+  { backend, followUps, features, events }: SettlementPorts,
+  shown?: string,
+): Promise<void> {
+  const { id, group: groupId, groupIndex, headers } = task;
+  const exception = toWireException(error);
   for (const feature of features.all) await feature.failing?.(delivery, id);
   await backend.store({
     taskId: id,
@@ -37,12 +54,10 @@ export async function failUnknownTask(
     children: [],
     ...(resultExtended ? { extended: EMPTY_EXTENDED_META } : {}),
   });
-  events.unknown(id, `NotRegistered(${pyRepr(name)})`);
+  events.unknown(id, shown ?? exceptionRepr(exception));
   const embed = await task.readEmbed();
   if (embed !== null)
     await followUps.followCancelled({ id, groupId, groupIndex, headers, ...embed }, exception, FAILURE);
   await delivery.deadLetter(error.message);
   for (const feature of features.all) feature.settled?.(delivery);
-  observer?.unknown();
-  emitUnknown(delivery, task, error, logger);
 }

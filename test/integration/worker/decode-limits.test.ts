@@ -1,9 +1,11 @@
 /** A worker refuses content that would exhaust its heap before it decodes it, and reads whatever a sender accepts. */
 import { join } from 'node:path';
 import { deflateSync } from 'node:zlib';
-import { beforeAll, expect, test } from '@jest/globals';
-import { Celeriac, JobManager } from '../../../src/index.ts';
+import { beforeAll, expect, jest, test } from '@jest/globals';
+import { Celeriac, chain, JobManager } from '../../../src/index.ts';
 import { encodeEnvelope } from '../../../src/protocol/envelope.ts';
+import { parsableJson } from '../../../src/protocol/serializers/json-limits.ts';
+import { DecodeMemory } from '../../../src/protocol/values/decode-memory.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
@@ -31,6 +33,7 @@ const NINE_MILLION = '\x00\x89\x54\x40';
 test.each([
   ['deep JSON', 'json', () => '['.repeat(1e7) + ']'.repeat(1e7), 'JSON is nested more than 512 levels deep'],
   ['wide JSON', 'json', () => `[[[${'{},'.repeat(9e6)}1]], {}, {}]`, TOO_LARGE],
+  ['JSON for the slow parser', 'json', () => `[[[NaN,${'{"a":1},'.repeat(4e6)}1]], {}, {}]`, TOO_LARGE],
   ['YAML', 'x-yaml', () => '- 1\n'.repeat(1.1e6), TOO_LARGE],
   ['YAML of errors', 'x-yaml', () => `a: 1\n${']'.repeat(3e5)}`, 'invalid YAML'],
   ['msgpack', 'x-msgpack', () => `\xdd${NINE_MILLION}${'\x80'.repeat(9e6)}`, TOO_LARGE],
@@ -47,9 +50,32 @@ test.each([
   await client.broker.command('LPUSH', 'celery', message);
   await until('a dead letter', async () => (await client.deadLetters.list()).length > 0);
   expect(await client.deadLetters.list()).toMatchObject([{ taskId: id, reason: expect.stringContaining(reason) }]);
+  // As in Celery, invalid content leaves no result.
+  expect(await client.asyncResult(id).meta()).toMatchObject(
+    reason === 'invalid YAML'
+      ? { status: 'PENDING' }
+      : { status: 'FAILURE', result: { exc_type: 'DecodeError', exc_message: [expect.stringContaining(reason)] } },
+  );
   await client.deadLetters.discard('all');
   await client.sendTask('rings');
   expect(await neighbor.get(WAIT)).toBe('woken');
+});
+
+test('a refused task fails its chain', async () => {
+  const rows = Array.from({ length: 4e6 }, () => ({}));
+  const first = client.signature('early', { args: [rows], compression: 'zlib' });
+  const last = await chain(first, client.signature('early')).applyAsync();
+  await expect(last.get(WAIT)).rejects.toThrow(TOO_LARGE);
+  await until('a dead letter', async () => (await client.deadLetters.discard('all')).length > 0);
+  expect((await last.meta()).status).toBe('FAILURE');
+});
+
+test('small rows count as little as they take', () => {
+  const reserve = jest.spyOn(DecodeMemory.prototype, 'reserve');
+  parsableJson(Buffer.from(JSON.stringify(Array.from({ length: 20_000 }, () => ({ id: 1, ok: true })))));
+  const bytes = reserve.mock.calls.reduce((sum, [each]) => sum + each, 0);
+  reserve.mockRestore();
+  expect(Math.round(bytes / 20_000)).toBe(48);
 });
 
 test('a large message that fits is run, whatever brackets and quotes its strings have', async () => {
