@@ -40,5 +40,5 @@ function problemOf(value: unknown, field: Field): string | null {
   if (field !== 'one') return field.includes(value as string) ? null : `must be one of ${field.join(', ')}`;
   if (Array.isArray(value)) return 'must be one value, not a list';
   if (Number.isNaN(value instanceof Date ? value.getTime() : value)) return 'is not a valid time or number';
-  return value === null || value === '' ? 'is empty. Give it a value, or omit it' : null;
+  return value === null || value === '' ? 'is empty. Give it a value. Omit it only to select all values' : null;
 }
