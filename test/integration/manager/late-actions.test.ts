@@ -42,6 +42,10 @@ async function ended(status: 'completed' | 'failed', order: string = randomUUID(
     'the end of the job',
     async () => (await api.app.broker.command('HGET', `celeriac:job:${id}`, 'ended')) === '1',
   );
+  // The manager's check can close the job first. The worker's own end, which sets `completedAt` again, precedes its ack.
+  await until('its acknowledgement', async () =>
+    (await api.app.control.listQueues({ timeout: 0.1 })).every(({ reserved }) => reserved === 0),
+  );
   return id;
 }
 
