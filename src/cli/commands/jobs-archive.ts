@@ -46,6 +46,7 @@ export function exportCommand(): Command {
             done += 1;
             reportProgress(`${done} of ${total} jobs exported`);
           }
+          reportProgress(`${done} of ${done} jobs exported`, true);
           return done;
         });
         const text = `${pluralize(count, 'job')} exported`;
@@ -81,6 +82,7 @@ export function importCommand(): Command {
           reportProgress(`${counts.new} jobs imported, ${counts.known} already existed`);
         }
         await Promise.all(chunk);
+        reportProgress(`${counts.new} jobs imported, ${counts.known} already existed`, true);
       });
       print(`${pluralize(counts.new, 'job')} imported, ${counts.known} already existed`);
       if (counts.bad > 0) throw new CommandError(EX_FAILURE, `Error: ${counts.bad} lines could not be read`);
@@ -129,13 +131,14 @@ async function addLine(
   }
 }
 
-/** Returns a function that prints progress to stderr, at most once per second. */
-function progress(command: Command): (text: string) => void {
+/** Returns a function that prints progress to stderr, at most once per second. The last line is printed if any other was. */
+function progress(command: Command): (text: string, isLast?: boolean) => void {
   const { quiet = false } = command.optsWithGlobals<GlobalOptions>();
   let reportedAt = performance.now();
-  return (text) => {
-    if (quiet || performance.now() - reportedAt < PROGRESS_INTERVAL_MS) return;
-    reportedAt = performance.now();
+  let hasReported = false;
+  return (text, isLast = false) => {
+    if (quiet || !(isLast ? hasReported : performance.now() - reportedAt >= PROGRESS_INTERVAL_MS)) return;
+    [reportedAt, hasReported] = [performance.now(), true];
     warn(text);
   };
 }
