@@ -72,8 +72,16 @@ export interface DeadLettersPort {
   readonly bindings: Bindings;
   readonly prioritySteps: readonly number[];
   readonly logger: Logger;
-  /** Requeues a task's dead letter, and removes the traces of its failure. Returns false if the dead letter is gone. */
+  /** Requeues a task's dead letter, and removes the traces of its failure. Returns false if nothing was sent. */
   readonly resend?: (letter: Resend) => Promise<boolean>;
+  /** Returns why this task's dead letter must never run, or null if it may. */
+  readonly whyObsolete?: (taskId: string) => Promise<string | null>;
+}
+
+export interface RequeueReport {
+  readonly requeued: string[];
+  /** The dead letters that were discarded instead, each with a sentence that says why. */
+  readonly discarded: { readonly id: string; readonly notice: string }[];
 }
 
 export interface Resend {
@@ -163,11 +171,30 @@ export class DeadLetters {
    * with the `unique` option, the original send time is removed, so it counts as a new call. As after a rerun, a
    * failed task and the rest of its chain are PENDING again.
    *
-   * @returns the ids of the requeued dead letters. The others no longer existed, or were left in place (with a warning
-   * in the log) because their queue is unknown.
+   * @returns the ids of the requeued dead letters. The others no longer existed, or have a warning in the log: they were
+   * left in place because their queue is unknown, or discarded because their job has been resumed or restarted.
    */
-  requeue(choice: DeadLetterChoice): Promise<string[]> {
-    return this.#release('requeue', choice, (entry) => this.#listsOf(entry));
+  async requeue(choice: DeadLetterChoice): Promise<string[]> {
+    const { requeued, discarded } = await this.requeueAndReport(choice);
+    for (const { notice } of discarded) this.#port().logger.warn(printable(notice));
+    return requeued;
+  }
+
+  /** Like `requeue`, for a caller that shows the notices itself. @internal */
+  async requeueAndReport(choice: DeadLetterChoice): Promise<RequeueReport> {
+    const reasons = new Map<string, string>();
+    const released = await this.#release('requeue', choice, async (entry) => {
+      const reason = entry.taskId === null ? null : await this.#port().whyObsolete?.(entry.taskId);
+      if (reason == null) return this.#listsOf(entry);
+      reasons.set(entry.id, reason);
+      return [];
+    });
+    return {
+      requeued: released.filter((id) => !reasons.has(id)),
+      discarded: released
+        .filter((id) => reasons.has(id))
+        .map((id) => ({ id, notice: `Dead letter ${id} was discarded instead, because ${reasons.get(id)}.` })),
+    };
   }
 
   /** Deletes dead letters permanently. @returns the ids of the deleted dead letters. */

@@ -122,13 +122,14 @@ function requeueCommand(): Command {
     )
     .action(async (ids: string[], flags: SelectionFlags, command: Command) => {
       const choice = parseSelection(ids, flags);
-      const requeued = await withApp(command, async (app) => {
+      const { requeued, discarded } = await withApp(command, async (app) => {
         await replaceTaskIds(app, ids);
-        return app.deadLetters.requeue(choice);
+        return app.deadLetters.requeueAndReport(choice);
       });
       if (flags.json === true) printJson({ requeued });
       else print(`${pluralize(requeued.length, 'message')} requeued.`);
-      expectAll(ids, requeued);
+      for (const { notice } of discarded) warn(printable(notice));
+      expectAll(ids, [...requeued, ...discarded.map(({ id }) => id)]);
     });
 }
 

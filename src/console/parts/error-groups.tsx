@@ -74,8 +74,11 @@ export function ErrorGroups(props: {
   const rerunOf = (chosen: readonly ErrorGroup[]) => {
     // `until` excludes tasks that fail after the list was loaded, which the user has not seen.
     const until = chosen.reduce((latest, { last_seen }) => (last_seen > latest ? last_seen : latest), '');
+    const [name, ...others] = new Set(chosen.flatMap((group) => group.names.map((each) => each.name)));
     return (
       <RerunAll
+        name={others.length === 0 ? name : undefined}
+        jobs={chosen.reduce((sum, group) => sum + (group.failed_jobs ?? 0), 0)}
         total={chosen.reduce((sum, group) => sum + group.count, 0)}
         choice={{ filter: { ...filter, state: 'FAILURE', group: chosen.map(({ id }) => id).join(','), until } }}
       />

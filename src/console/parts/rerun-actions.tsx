@@ -5,6 +5,7 @@ import { post, preview, type ApiError, type Resource } from '../api.ts';
 import type { ActionResult, Task } from '../documents.ts';
 import { count, pluralize } from '../format.ts';
 import { jsonBody } from '../json-body.ts';
+import { link } from '../route.ts';
 import { Action, Check, detailsOf, linked, Warning, type Outcome } from './action.tsx';
 import { linkToTasks } from './count.tsx';
 import { enteredScope, ScopeFields } from './scope.tsx';
@@ -112,12 +113,23 @@ export function Rerun({ task, on }: { task: Pick<Task, 'id' | 'args' | 'kwargs'>
   );
 }
 
-export function RerunAll({ choice, total }: { choice: TaskSelection; total: number }) {
+/**
+ * Reruns the failures that match a filter. A job cannot be rerun, so a link leads to the list that has its actions.
+ * @param props.jobs - the number of jobs among the total
+ * @param props.name - the task's name, if all have the same
+ */
+export function RerunAll(props: { choice: TaskSelection; total: number; jobs: number; name?: string | undefined }) {
+  const { choice, total, jobs, name } = props;
   const on = pluralize(total, 'task');
   return (
-    <Action label="Run all again" on={on} href={linkToChoice(choice)} asks={MANY_TEXT} run={() => rerun(choice)}>
-      <RerunWarnings choice={choice} total={total} />
-    </Action>
+    <>
+      {jobs > 0 && <a href={link('jobs', { status: 'failed', task_name: name })}>Open failed jobs</a>}{' '}
+      {jobs < total && (
+        <Action label="Run all again" on={on} href={linkToChoice(choice)} asks={MANY_TEXT} run={() => rerun(choice)}>
+          <RerunWarnings choice={choice} total={total} />
+        </Action>
+      )}
+    </>
   );
 }
 

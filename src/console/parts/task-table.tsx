@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import type { Task } from '../documents.ts';
 import { duration, pluralize } from '../format.ts';
+import { link } from '../route.ts';
 import { NoAction } from './action.tsx';
 import { RelativeTime, State } from './basics.tsx';
 import { Menu } from './menu.tsx';
@@ -46,10 +47,11 @@ export function TaskTable({ tasks, empty }: { tasks: readonly Task[]; empty: Com
   );
 }
 
-type Actionable = Pick<Task, 'id' | 'name' | 'state' | 'worker' | 'exception' | 'args' | 'kwargs'>;
+type Actionable = Pick<Task, 'id' | 'name' | 'state' | 'worker' | 'exception' | 'args' | 'kwargs' | 'is_job'>;
 
 export function TaskActions({ task }: { task: Actionable }) {
   const on = labelOfTask(task);
+  if (task.is_job) return <a href={link('jobs', task.id)}>Open job</a>;
   if (canRerun(task)) return <Rerun task={task} on={on} />;
   return isRevocable(task.state) ? (
     <Menu on={on}>
@@ -69,13 +71,17 @@ function TaskName({ task: { id, name, steps } }: { task: Task }) {
 
 /** Each button acts on those of the selected tasks that it applies to, and its dialog counts them. */
 function SelectionActions({ tasks }: { tasks: readonly Task[] }) {
-  const failed = tasks.filter(canRerun);
+  const failed = tasks.filter((task) => canRerun(task) && !task.is_job);
+  const hasJobs = tasks.some(({ is_job }) => is_job);
   const open = tasks.filter(({ state }) => isRevocable(state)).map(({ id }) => id);
   return (
     <>
       {failed.length > 0 && <RerunSelected tasks={failed} />}
       {open.length > 0 && <Revoke on={pluralize(open.length, 'task')} choice={{ ids: open }} />}
-      {failed.length + open.length === 0 && <NoAction>These tasks have ended, and none can run again.</NoAction>}
+      {hasJobs && <a href={link('jobs', { status: 'failed' })}>Open failed jobs</a>}
+      {failed.length + open.length === 0 && !hasJobs && (
+        <NoAction>These tasks have ended, and none can run again.</NoAction>
+      )}
     </>
   );
 }

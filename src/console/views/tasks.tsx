@@ -79,7 +79,15 @@ export function Tasks({ params }: Route) {
         <WaitingTasks title="Waiting" filter={{ search, name, queue }} />
       )}
       <Loaded from={page}>
-        {({ tasks, total, total_by_state: byState, total_steps: runs, next_cursor, coverage }) => {
+        {({
+          tasks,
+          total,
+          total_by_state: byState,
+          failed_jobs: jobs = 0,
+          total_steps: runs,
+          next_cursor,
+          coverage,
+        }) => {
           // On the first page, set `until` to the time of the newest task shown. Bulk actions then exclude tasks that
           // changed after the page was loaded, which the user has not seen.
           const choice = { filter: { ...filter, until: until ?? (cursor === undefined ? tasks[0]?.time : undefined) } };
@@ -92,7 +100,7 @@ export function Tasks({ params }: Route) {
                   Group by error
                 </a>
               )}
-              {failed > 0 && <RerunAll total={failed} choice={choice} />}
+              {failed > 0 && <RerunAll total={failed} jobs={jobs} choice={choice} />}
               {isRevocable(state ?? '') && (
                 <Menu on={all}>
                   <Revoke label="Revoke all" on={all} choice={choice} />

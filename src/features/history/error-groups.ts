@@ -15,6 +15,8 @@ export interface FailureGroup {
   readonly exception: string;
   /** Number of failed tasks in the group that match the filter. */
   readonly count: number;
+  /** Number of jobs among them, which are resumed instead of rerun. Absent if there are none. */
+  readonly failedJobs?: number;
   /** The task names in this group, the most frequent first. */
   readonly names: readonly { readonly name: string; readonly count: number }[];
   /** Time of the group's oldest failure in the history, even if the filter excludes that failure. */
@@ -88,11 +90,13 @@ function summaryOf(tasks: readonly TaskRecord[]): Omit<FailureGroup, 'id' | 'fir
   const counts = new Map<string, number>();
   for (const { name } of tasks) if (name !== undefined) counts.set(name, (counts.get(name) ?? 0) + 1);
   const origin = originOfTask(last);
+  const failedJobs = tasks.filter(({ isJob }) => isJob).length;
   return {
     type: typeOf(last),
     origin: origin === undefined ? null : { ...origin },
     exception: last.exception ?? UNKNOWN_ERROR,
     count: tasks.length,
+    ...(failedJobs > 0 && { failedJobs }),
     names: [...counts].map(([name, count]) => ({ name, count })).sort((a, b) => b.count - a.count),
     lastAtMs: last.atMs,
     lastTaskId: last.id,

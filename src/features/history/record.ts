@@ -134,6 +134,8 @@ export interface TaskRecord extends TaskFacts {
   note?: string;
   /** The meaning of `note` as a code, such as `purged` or `worker-died`. */
   reason?: StateReason;
+  /** Set for a failed or lost job, which is resumed or restarted instead of rerun. */
+  isJob?: true;
 }
 
 /** A task event in the compact form in which it is stored. */

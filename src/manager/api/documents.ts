@@ -266,6 +266,7 @@ const Blocker = z
     place: z.enum(TASK_PLACES),
     state: state.nullable(),
     is_job: z.boolean(),
+    restarted_as: z.string().optional(),
   })
   .meta({ id: 'Blocker' });
 
@@ -295,6 +296,7 @@ export const WhereaboutsDocument = z
     will_be_discarded: z.enum(['revoked', 'expired']).nullable(),
     dead_letter: z.object({ id: z.string(), reason: z.string() }).nullable(),
     resumed_as: nullableString,
+    restarted_as: z.string().optional(),
     gave_up: z
       .array(z.object({ place: z.enum(PLACES), queue: nullableString, looked: z.int() }))
       .describe('Where the search stopped before the end'),
@@ -401,6 +403,7 @@ export const PastTask = z
     eta: stringOrAbsent,
     root_id: z.string(),
     parent_id: stringOrAbsent,
+    is_job: z.literal(true).optional().describe('Set for a failed or lost job, which is resumed instead of rerun'),
     steps: z.array(
       z.object({
         state,
@@ -441,10 +444,13 @@ export const Coverage = z
   })
   .meta({ id: 'Coverage' });
 
+const failedJobs = z.int().optional().describe('The number of failed jobs among these tasks, if there are any');
+
 export const PastTaskList = z.object({
   tasks: z.array(PastTask),
   total: z.int(),
   total_by_state: z.record(z.string(), z.int()).describe('The numbers of these tasks by their present state'),
+  failed_jobs: failedJobs,
   total_steps: z.int().nullable().describe('With the filter `step`: how many steps of these tasks match'),
   next_cursor: nullableString,
   coverage: Coverage,
@@ -496,6 +502,7 @@ export const ErrorGroupList = z.object({
         .describe('The innermost frame of the application, in the latest failure; null without a traceback'),
       exception: z.string().describe('The error of the latest failure'),
       count: z.int(),
+      failed_jobs: failedJobs,
       names: z.array(z.object({ name: z.string(), count: z.int() })).describe('The five most frequent task names'),
       name_count: z.int(),
       first_seen: from('firstAtMs', time).describe('The oldest kept failure of the group, also before `since`'),

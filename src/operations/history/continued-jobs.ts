@@ -1,6 +1,7 @@
 /**
  * Shows a failed job as RESUMED once another job has resumed or restarted it, so that it leaves the lists of failures as a
- * rerun task does. No event reports that, and a Python manager can do it too, so the job's record is read.
+ * rerun task does. No event reports that, and a Python manager can do it too, so the job's record is read. The other failed jobs
+ * are marked, because they cannot be rerun.
  */
 import type { TaskRecord } from '../../features/history/record.ts';
 import { explained } from '../../features/history/verdict.ts';
@@ -11,11 +12,11 @@ import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
 /** The history stays readable if the result backend is unreachable. */
 const MAX_READ_MS = 2000;
 
-type Fate = 'resumed' | 'restarted' | 'no-job';
+type Fate = 'resumed' | 'restarted' | 'still-failed' | 'no-job';
 
 export class ContinuedJobs {
   readonly #ports: () => OperationsPorts;
-  /** The fates that cannot change, by failure. Only the jobs that are still failed are read again. */
+  /** The fates by failure. Only the jobs that are still failed are read again. */
   readonly #fates = new Map<string, Fate>();
 
   constructor(ports: () => OperationsPorts) {
@@ -26,10 +27,11 @@ export class ContinuedJobs {
   async apply(tasks: readonly TaskRecord[], isWhole = true): Promise<TaskRecord[]> {
     const failed = tasks.filter(hasFailed);
     if (isWhole && this.#fates.size > 2 * failed.length) this.#fates.clear();
-    const open = failed.filter((task) => !this.#fates.has(keyOf(task)));
+    const open = failed.filter((task) => (this.#fates.get(keyOf(task)) ?? 'still-failed') === 'still-failed');
     if (open.length > 0) await withTimeout(MAX_READ_MS, this.#read(open));
     return tasks.map((task) => {
       const fate = hasFailed(task) ? this.#fates.get(keyOf(task)) : undefined;
+      if (fate === 'still-failed') return { ...task, isJob: true };
       return fate === undefined || fate === 'no-job' ? task : { ...task, state: 'RESUMED', ...explained(fate) };
     });
   }
@@ -46,8 +48,7 @@ export class ContinuedJobs {
       const [resumedAs, restartedAs] = [links[at]].flat();
       const link =
         typeof resumedAs === 'string' ? 'resumed' : typeof restartedAs === 'string' ? 'restarted' : undefined;
-      const fate = link ?? (counts[at] === 0 ? 'no-job' : undefined);
-      if (fate !== undefined) this.#fates.set(keyOf(task), fate);
+      this.#fates.set(keyOf(task), link ?? (counts[at] === 0 ? 'no-job' : 'still-failed'));
     }
   }
 }

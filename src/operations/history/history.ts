@@ -63,6 +63,8 @@ export interface TaskPage {
   readonly total: number;
   /** The numbers of these tasks by their present state. */
   readonly totalByState: Readonly<Partial<Record<HistoryState, number>>>;
+  /** Number of failed jobs among these tasks, which are resumed instead of rerun. Absent if there are none. */
+  readonly failedJobs?: number;
   /** With the filter `step`, the number of matching steps of these tasks. Otherwise null. */
   readonly totalSteps: number | null;
   /** The cursor of the next page, or null on the last page. */
@@ -142,12 +144,14 @@ export class TaskHistory {
     const { tasks, nextCursor } = pageOf(matching, limit, cursor);
     const totalByState: Partial<Record<HistoryState, number>> = {};
     for (const { state } of matching) totalByState[state] = (totalByState[state] ?? 0) + 1;
+    const failedJobs = matching.filter(({ state, isJob }) => state === 'FAILURE' && isJob).length;
     const countSteps = stepCounterOf({ ...filter, queue });
     const totalSteps = countSteps && matching.reduce((count, task) => count + countSteps(task), 0);
     return {
       tasks: structuredClone(tasks),
       total: matching.length,
       totalByState,
+      ...(failedJobs > 0 && { failedJobs }),
       totalSteps,
       nextCursor,
       withoutQueue,
@@ -412,6 +416,12 @@ export class TaskHistory {
     const { requeueTask } = await import('./on-demand.ts');
     const { keys: historyKeys, failures } = this.#sources();
     return requeueTask({ ...this.#ports(), historyKeys, failures }, letter);
+  }
+
+  /** Returns why `app.deadLetters` must not requeue this task, or null if it may. @internal */
+  async whyObsolete(taskId: string): Promise<string | null> {
+    const { whyObsolete } = await import('./on-demand.ts');
+    return whyObsolete(this.#ports(), taskId);
   }
 
   /** Returns all these tasks of the history as its lists show them. @internal */

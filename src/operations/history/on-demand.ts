@@ -1,6 +1,6 @@
 /** The operations that locate tasks. Few programs need them, so they are loaded together at the first use. */
 export { revokeLost, storedGroupIds } from '../rerun/lost-part.ts';
-export { requeueTask } from '../rerun/requeue.ts';
+export { requeueTask, whyObsolete } from '../rerun/requeue.ts';
 export { rerun } from '../rerun/rerun.ts';
 export { sendersOf } from '../rerun/senders.ts';
 export { StateChecker } from '../state/reconcile.ts';

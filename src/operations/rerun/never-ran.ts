@@ -9,6 +9,9 @@ import { FAILURE } from '../../protocol/states.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import { dropsIn } from '../health/reading/drops.ts';
+import { refusalAdvice } from '../state/advice.ts';
+import { describeBlocker } from '../state/explain.ts';
+import { why } from '../why/why.ts';
 import { withSameFailure } from '../workflow/inherited-failure.ts';
 import type { HistoryPorts } from './ports.ts';
 
@@ -38,19 +41,27 @@ export async function whyDiscarded(ports: NeverRanPorts, id: string, stored: Tas
 }
 
 /** Returns why the task did not run and which task to look at, or null if its result does not show that. */
-export async function whyNeverRan(ports: NeverRanPorts, stored: TaskMeta): Promise<string | null> {
+export async function whyNeverRan(ports: NeverRanPorts, id: string, stored: TaskMeta): Promise<string | null> {
   if (hasWorker(stored)) return null;
   const error = storedException(stored.result);
   const part = error === null ? null : failedPartOf(exceptionRepr(error));
   if (part !== null) return `it waited for a chord whose part ${part} failed, so it never ran. Send the chord again`;
   // Only an extended result names the worker.
-  if (textOrNull(stored.extra['name']) === null) return null;
+  if (textOrNull(stored.extra['name']) === null) return whyHeldUp(ports, id);
   const reason = "it never ran, because an earlier task of its workflow failed, and it needs that task's result";
   const ids = (await withSameFailure(ports, stored)).flatMap((meta) => (hasWorker(meta) && meta.taskId) || []);
   if (ids.length === 0)
     return withCommand(`${reason}. Look for that task among the failed ones`, 'celeriac tasks list --state failure');
   const named = `${ids.slice(0, MAX_NAMED).join(', ')}${ids.length > MAX_NAMED ? ' and others' : ''}`;
   return `${reason}. See ${ids.length === 1 ? 'task' : 'tasks'} ${named}, which failed with this error at that time`;
+}
+
+async function whyHeldUp(ports: NeverRanPorts, id: string): Promise<string | null> {
+  // The search takes a while, which a bulk rerun must not spend on each task that is known to have run.
+  const blocker = (await ports.recorded(id)) === undefined ? (await why(ports, id)).blockedBy : undefined;
+  return blocker === undefined
+    ? null
+    : `it never ran, and is held up by ${describeBlocker(blocker)}. ${refusalAdvice(blocker, 'rerun')}`;
 }
 
 function hasWorker({ extra }: TaskMeta): boolean {

@@ -5,8 +5,25 @@
 import { FailedResults } from '../../backend/failed-results.ts';
 import type { Resend } from '../../broker/admin/dead-letters.ts';
 import { RerunLock } from '../../features/history/rerun-lock.ts';
+import type { RerunReply } from '../../features/history/scripts.ts';
+import { errorMessage } from '../../util/values/error-message.ts';
+import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
 import { bodyOf, followingTasks, type RerunPorts } from './rerun-plan.ts';
 import { sendAsPending } from './rerun.ts';
+
+/** Returns null unless the task is a job whose work another job has taken over, so that its own message would repeat it. */
+export async function whyObsolete(ports: OperationsPorts, taskId: string): Promise<string | null> {
+  try {
+    const record = (await (await jobStoreOf(ports))?.readOne(taskId))?.record;
+    const next = record?.resumedAs ?? record?.restartedAs;
+    if (next == null) return null;
+    return `job ${taskId} was ${record?.resumedAs === next && !record.restarts ? 'resumed' : 'restarted'} as job ${next}`;
+  } catch (error) {
+    // An application without jobs needs no access to their keys.
+    if (errorMessage(error).includes('NOPERM')) return null;
+    throw error;
+  }
+}
 
 export async function requeueTask(
   ports: Omit<RerunPorts, 'recorded' | 'sourceQueues'>,
@@ -22,7 +39,10 @@ export async function requeueTask(
     const following = followingTasks(ports, await bodyOf(ports, envelope)).map(({ id }) => id);
     const results = await FailedResults.read(await ports.backend(), [...own, ...following]);
     const source = { kind: 'dead-letter', letterId, failedAtMs: failure?.failedAtMs } as const;
-    return (await sendAsPending(results, () => lock.send({ source, text, lists }))) === 'sent';
+    const send = async (): Promise<RerunReply> =>
+      // The job may have been resumed meanwhile. Workers would drop its message, and it would stay PENDING.
+      (await whyObsolete(ports, taskId)) === null ? lock.send({ source, text, lists }) : 'dropped';
+    return (await sendAsPending(results, send)) === 'sent';
   } finally {
     await lock.release();
   }

@@ -170,7 +170,8 @@ async function refuseJob(ports: RerunPorts, taskId: string): Promise<void> {
 }
 
 async function jobAdvice(ports: RerunPorts, taskId: string): Promise<string> {
-  const { resumedAs } = await storedState(ports, taskId);
+  const { resumedAs, restartedAs } = await storedState(ports, taskId);
+  if (restartedAs != null) return `it is a job, and has been restarted as ${restartedAs}`;
   if (resumedAs !== null) return `it is a job, and has been resumed as ${resumedAs}`;
   return (await savedWork(ports, taskId)) === null ? RESTART_ADVICE : RESUME_ADVICE;
 }
@@ -278,7 +279,7 @@ async function failedCall(
   const neverRan =
     stored === null || failure !== undefined
       ? null
-      : ((await whyDiscarded(ports, taskId, stored)) ?? (await whyNeverRan(ports, stored)));
+      : ((await whyDiscarded(ports, taskId, stored)) ?? (await whyNeverRan(ports, taskId, stored)));
   if (neverRan !== null) refuse(taskId, neverRan);
   return (
     callIn(stored) ??

@@ -2,6 +2,7 @@
 import { failedPartOf } from '../../protocol/exceptions.ts';
 import { FAILURE, PENDING } from '../../protocol/states.ts';
 import type { WaitingStep } from '../../protocol/waits.ts';
+import { withCommand } from '../../util/values/command-advice.ts';
 import type { Blocker, Facts, WaitsFor } from './task-location.ts';
 
 type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
@@ -64,8 +65,9 @@ export function advice(facts: Facts): string | null {
   }
   if (worker?.isAlive === null && (place === 'reserved' || place === 'running'))
     return 'Check that worker. It is too busy to reply, has lost its connection, or has died';
+  const successor = resumedAs ?? facts.restartedAs;
+  if (successor !== undefined) return whyAdvice(successor);
   if (deadLetter !== null) return `Remove the cause, then: celeriac dead-letter requeue ${deadLetter.id}`;
-  if (resumedAs !== null) return whyAdvice(resumedAs);
   if (place === 'ended' && taskState === FAILURE && facts.exception?.startsWith('NotRegistered(') === true)
     return 'Deploy the task that the error names to all workers of its queue, and list its module in the setting imports. Then send the call again as a new task';
   // A rerun of a kept message leaves no flag, so the result may also have been ignored, or have expired.
@@ -83,7 +85,9 @@ export function advice(facts: Facts): string | null {
   return `Check the id and the URL of Redis. The task may be ${UNSEEN_STEP}. It may also be purged or lost, or its result may be ignored or expired`;
 }
 
-function blockerAdvice({ taskId, place, state, isJob }: Blocker, { waitsFor, exception }: Facts): string {
+function blockerAdvice({ taskId, place, state, isJob, restartedAs }: Blocker, { waitsFor, exception }: Facts): string {
+  if (restartedAs !== undefined)
+    return `Send the rest of the workflow as new tasks once the new job has succeeded: celeriac why ${restartedAs}`;
   if (place === 'paused') return `Resume that job: celeriac jobs resume ${taskId}`;
   // A chord that has counted a failure stays failed, whatever becomes of the part.
   if (state !== FAILURE || waitsFor?.kind === 'chord' || failedPartOf(exception ?? '') !== null)
@@ -91,6 +95,22 @@ function blockerAdvice({ taskId, place, state, isJob }: Blocker, { waitsFor, exc
   return isJob
     ? `Resume that job, which continues its chain: celeriac jobs resume ${taskId}`
     : `Run that task again: celeriac tasks rerun ${taskId}`;
+}
+
+/**
+ * Returns the advice after an action was refused on a task that the blocker holds up.
+ * @param verb - the action, as in `celeriac jobs <verb>`, or `rerun`
+ */
+export function refusalAdvice({ taskId, place, state, isJob, restartedAs }: Blocker, verb: string): string {
+  if (restartedAs !== undefined) return withCommand('Look at the new job', `celeriac why ${restartedAs}`);
+  const isPaused = place === 'paused';
+  if (isJob && (state === 'FAILURE' || (isPaused && ['pause', 'rerun'].includes(verb))))
+    return withCommand('To go on, resume that job', `celeriac jobs resume ${taskId}`);
+  if (state === 'FAILURE' && verb === 'rerun')
+    return withCommand('Run that task again', `celeriac tasks rerun ${taskId}`);
+  return isJob && place !== 'ended' && (isPaused || !['resume', 'restart', 'rerun'].includes(verb))
+    ? withCommand('Use the id of that job', `celeriac jobs ${verb} ${taskId}`)
+    : withCommand('Look at that task', `celeriac why ${taskId}`);
 }
 
 function limitAdvice(

@@ -52,7 +52,7 @@ function sentences(facts: Facts, hasUnsentRerun: boolean): { summary: Text; advi
   if (willBeDiscarded === null && facts.waitingSteps !== undefined)
     return { summary: `${subject} is suspended in queue "${facts.queue ?? ''}".`, advice: advice(facts) };
   if (willBeDiscarded === null)
-    return { summary: say`${subject} ${where(facts)}${obstacle(facts)}.`, advice: advice(facts) };
+    return { summary: say`${subject} ${where(facts)}${obstacle(facts)}${succession(facts)}.`, advice: advice(facts) };
   const fate = willBeDiscarded === 'revoked' ? 'was revoked' : 'has expired';
   const needsPython = facts.waitsFor?.kind === 'consumer' && facts.waitsFor.needs === 'python';
   return {
@@ -70,10 +70,11 @@ function nameOf({ taskId, taskName }: Pick<Facts, 'taskId' | 'taskName'>): strin
 
 /** Returns a phrase such as `job shop.import[1], which is paused`. */
 export function describeBlocker(blocker: Blocker): string {
-  const { place, state, isJob } = blocker;
+  const { place, state, isJob, restartedAs } = blocker;
   const status =
     place === 'ended' && state === 'REVOKED' ? `was ${isJob ? 'cancelled' : 'revoked'}` : BLOCKER_STATUS[place];
-  return `${isJob ? 'job' : 'task'} ${nameOf(blocker)}, which ${state === 'FAILURE' ? 'has failed' : status}`;
+  const restart = restartedAs === undefined ? '' : ` (restarted as job ${restartedAs}, without its workflow)`;
+  return `${isJob ? 'job' : 'task'} ${nameOf(blocker)}${restart}, which ${state === 'FAILURE' ? 'has failed' : status}`;
 }
 
 function where(facts: Facts): Text {
@@ -100,7 +101,7 @@ function where(facts: Facts): Text {
     case 'dead-letter':
       return `is a dead letter${queue === null ? '' : ` of queue "${queue}"`}: ${deadLetter?.reason ?? ''}`;
     case 'ended':
-      if (resumedAs !== null) return `was resumed as job ${resumedAs}`;
+      if (resumedAs !== null) return continuedAs(facts, resumedAs);
       if (isRevokeReason(facts.reason)) return `has ended with state REVOKED: ${asClause(facts.note ?? '')}`;
       if (exception !== null) return `has ended with state FAILURE: ${shorten(exception)}`;
       return taskState === 'IGNORED'
@@ -109,6 +110,17 @@ function where(facts: Facts): Text {
     case 'unknown':
       return notFound(facts);
   }
+}
+
+function continuedAs({ restartedAs }: Facts, id: string): string {
+  return `was ${id === restartedAs ? 'restarted' : 'resumed'} as job ${id}`;
+}
+
+/** Names the job that has taken over, unless `where` has done so. */
+function succession(facts: Facts): string {
+  const { place, resumedAs, restartedAs } = facts;
+  const unnamed = [resumedAs, restartedAs].find((id) => id != null && (place !== 'ended' || id !== resumedAs));
+  return unnamed == null ? '' : `, and ${continuedAs(facts, unnamed)}`;
 }
 
 function asClause(sentence: string): string {

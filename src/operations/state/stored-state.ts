@@ -33,6 +33,8 @@ export interface StoredState {
   /** True if celeriac has a record of it as a job. */
   readonly isJob: boolean;
   readonly resumedAs: string | null;
+  /** A restart of a paused job replaces it as a resume does, so `resumedAs` then has the same id. */
+  readonly restartedAs?: string | null;
   /** The job that this one resumes, while it waits for that job to stop. */
   readonly awaitedJob?: string | null;
   /** Node name of the worker that stored the STARTED state, if that is the current state. */
@@ -107,6 +109,7 @@ function stateOf(meta: TaskMeta, job: StoredJob | undefined, { config }: Ports):
     revokeReason: isRevokeReason(cause) ? cause : null,
     isJob: job?.record != null,
     resumedAs: job?.record?.resumedAs ?? null,
+    restartedAs: (job?.record?.restarts === true ? job.record.resumedAs : job?.record?.restartedAs) ?? null,
     awaitedJob: job?.record?.waitsSinceMs == null ? null : job.record.resumes,
     startedBy: state === STARTED && isObjectNotArray(result) ? textOrNull(result['hostname']) : null,
     worker: textOrNull(extra['worker']),

@@ -132,6 +132,8 @@ export interface Blocker {
   readonly state: HistoryState | null;
   /** True if it is a job, which is resumed instead of rerun, and can be paused. */
   readonly isJob: boolean;
+  /** If it is a finished job that was restarted, the id of the new job, after which the workflow does not go on. */
+  readonly restartedAs?: string;
 }
 
 /** The answer of `app.why()`: where a task is, what it waits for, and what you can do about it. */
@@ -192,6 +194,8 @@ export interface Whereabouts {
   readonly deadLetter: { readonly id: string; readonly reason: string } | null;
   /** If the task is a job that was resumed under a new id, that id. */
   readonly resumedAs: string | null;
+  /** If the task is a job that was restarted, the id of the new job. If it was paused, `resumedAs` has that id too. */
+  readonly restartedAs?: string;
   /**
    * The searches that stopped at `maxMessages` before reaching the end of a list. Empty unless `place` is `unknown`.
    */

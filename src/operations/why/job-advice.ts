@@ -8,9 +8,10 @@ import type { Facts } from '../state/task-location.ts';
 
 /** Returns null unless the task is a job that was lost, or has failed without a stored result. */
 export async function jobAdvice(ports: OperationsPorts, facts: Facts): Promise<string | null> {
-  const { taskId, place, taskState, state, resumedAs } = facts;
+  const { taskId, place, taskState, state, resumedAs, restartedAs } = facts;
   const isLost = place === 'unknown' && taskState === 'LOST';
   const hasNoResult = place === 'ended' && taskState === FAILURE && state !== FAILURE;
-  if (!(isLost || hasNoResult) || resumedAs !== null || !(await storedState(ports, taskId)).isJob) return null;
+  const hasSuccessor = resumedAs !== null || restartedAs !== undefined;
+  if (!(isLost || hasNoResult) || hasSuccessor || !(await storedState(ports, taskId)).isJob) return null;
   return continueJobAdvice(taskId, { isLost, hasSavedWork: (await savedWork(ports, taskId)) !== null });
 }

@@ -176,9 +176,11 @@ class TaskLocator {
       this.hold = await versionHold(this.#ports, this.#fleet, message);
     if (this.hold?.lacksWorker === true) return { ...own, waitsFor: { kind: 'consumer', needs: 'other' } };
     if (isEarly && waits === null) return isPaused ? { ...own, place: 'scheduled', ahead: null } : own;
-    if (isPaused) return { ...own, waitsFor: { kind: 'queue-resume' } };
+    // A suspended task whose wait has ended stays parked until a worker takes it, but is not scheduled.
+    const due: Located = waits !== null && isReady && own.place === 'scheduled' ? { place: 'queued' } : own;
+    if (isPaused) return { ...due, waitsFor: { kind: 'queue-resume' } };
     const takers = message.place === 'queued' ? consumers : this.#fleet.celeriacConsumersOf(message.queue);
-    if (takers.length === 0) return { ...own, waitsFor: { kind: 'consumer' } };
+    if (takers.length === 0) return { ...due, waitsFor: { kind: 'consumer' } };
     const needs = await asked.neededWorker();
     if (needs === null) return own;
     const isUnreadable = neededTask(message) === ANY_PYTHON_TASK;
@@ -281,6 +283,7 @@ function factsIn(evidence: Evidence, verdict: Verdict | null): Omit<Facts, 'plac
     ...NO_DETAILS,
     deadLetter: null,
     resumedAs: stored.resumedAs,
+    ...(stored.restartedAs != null && { restartedAs: stored.restartedAs }),
   };
 }
 

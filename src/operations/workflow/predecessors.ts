@@ -73,7 +73,9 @@ export async function asBlocker(ports: OperationsPorts, surveyed: Surveyed, name
   const { id: taskId, stored, task } = surveyed.evidence;
   const taskName = name ?? stored.taskName ?? task?.name ?? null;
   const state = surveyed.verdict?.state ?? null;
-  return { taskId, taskName, place: await placeOf(ports, surveyed), state, isJob: stored.isJob };
+  const { isJob, restartedAs } = stored;
+  const place = await placeOf(ports, surveyed);
+  return { taskId, taskName, place, state, isJob, ...(restartedAs != null && { restartedAs }) };
 }
 
 async function placeOf(

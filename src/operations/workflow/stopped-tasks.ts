@@ -4,11 +4,12 @@
  */
 import { readMessage, type Message } from '../../broker/places/place.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
+import type { JobStore } from '../../features/jobs/store/access/store.ts';
 import { FIELD, type MessageRecord } from '../../features/jobs/store/format/record.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
-import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
+import type { OperationsPorts } from '../base/ports.ts';
 
 /** Maximum number of failed tasks, and of jobs with each status, that are searched. The latest come first. */
 const MAX_SEARCHED = 10_000;
@@ -38,14 +39,14 @@ export async function* failedMessages(ports: OperationsPorts, texts: readonly st
 
 /** Yields the stopped jobs whose message is compressed or contains one of the texts, unless another job continues them. */
 export async function* stoppedJobs(
-  ports: OperationsPorts,
+  store: JobStore | null,
   texts: readonly string[],
+  statuses = ['paused', 'failed', 'cancelled'],
 ): AsyncGenerator<MessageRecord & { readonly id: string }> {
-  const store = await jobStoreOf(ports);
   if (store === null) return;
   const { redis, keys } = store;
   const locate = (id: string): Location => [keys.record(id), FIELD.message];
-  for (const status of ['paused', 'failed', 'cancelled'])
+  for (const status of statuses)
     for await (const ids of matching(redis, keys.index('status', status), locate, texts)) {
       const jobs = (await store.read(ids)).filter(({ record }) => record?.resumedAs === null);
       const messages = await Promise.all(jobs.map(({ id }) => store.messageIfValid(id)));

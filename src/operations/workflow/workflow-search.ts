@@ -19,7 +19,7 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { Fleet } from '../base/fleet.ts';
 import { base64Forms, bodyOf, relationTo } from '../../canvas/unsent-ids.ts';
 import type { Past } from '../base/past.ts';
-import type { OperationsPorts } from '../base/ports.ts';
+import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
 import { storedStates, type StoredState } from '../state/stored-state.ts';
 import { activeTasks, queryTasks } from '../base/worker-reports.ts';
 import { failedMessages, stoppedJobs } from './stopped-tasks.ts';
@@ -154,7 +154,7 @@ export class WorkflowSearch {
     if (ids.length === 0) return;
     // The error callbacks of a failed task have been sent, so they do not wait for it.
     for await (const message of failedMessages(this.#ports, textsFor(ids))) await this.#addMessage(message, []);
-    for await (const job of stoppedJobs(this.#ports, ids.map(literalPartOf)))
+    for await (const job of stoppedJobs(await jobStoreOf(this.#ports), ids.map(literalPartOf)))
       this.#addSent({ ...job, name: job.task }, followersOf(job.id, job.groupId, job, MAX_NODES));
   }
 

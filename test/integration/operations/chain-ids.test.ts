@@ -10,6 +10,7 @@ import { closedGate } from '../../support/gate.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
+import { runCommand } from '../cli/run-command.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 const server = useRedis();
@@ -100,8 +101,12 @@ test('the commands and the API name a paused job, but not to a user who sees onl
     blocked_by: first,
     detail: expect.stringMatching(/which is paused\. Use the id of that job$/u),
   });
-  const refused = await api.ask(keyOf('alice'), 'POST', `/jobs/${last}/cancel`);
-  expect([refused.status, refused.text.includes(first)]).toEqual([404, false]);
+  expect((await api.ask(keyOf('root'), 'GET', `/jobs/${last}`)).body).toMatchObject({ status: 404, blocked_by: first });
+  for (const refused of [
+    await api.ask(keyOf('alice'), 'POST', `/jobs/${last}/cancel`),
+    await api.ask(keyOf('alice'), 'GET', `/jobs/${last}`),
+  ])
+    expect([refused.status, refused.text.includes(first)]).toEqual([404, false]);
 
   await jobs.cancelJob(first);
   expect((await whyOnceBlocked(last, { taskId: first, place: 'ended' })).summary).toContain('which was cancelled');
@@ -139,6 +144,38 @@ test('the last id names a failed job whose message is compressed, and is not res
         `which has failed. To go on, resume that job: \`celeriac jobs resume ${first}\``,
       ),
     });
+});
+
+test('without extended results, each command names the failed job, and its restart ends the advice to resume it', async () => {
+  const module = join(root, 'test', 'fixtures', 'apps', 'left-behind.mjs');
+  await startWorker({ broker: url }, { app: module, args: ['-Q', 'plain', '-n', 'plain@h'] });
+  const gate = closedGate();
+  const { first, last, canvas } = chainOf('left.fails-job', [gate.path, ''], { queue: 'plain' });
+  await canvas.applyAsync();
+  await until('the failure to be inherited', async () => (await app.asyncResult(last).state()) === 'FAILURE');
+  await whyOnceBlocked(last, { taskId: first, place: 'ended' });
+  const held = `is held up by job left.fails-job[${first}], which has failed. To go on, resume that job`;
+  for (const command of ['tasks rerun', 'jobs show', 'jobs cancel'])
+    expect((await runCommand(url, ...command.split(' '), last)).stderr).toContain(
+      `${held}: \`celeriac jobs resume ${first}\``,
+    );
+  expect((await api.ask(keyOf('root'), 'POST', `/jobs/${last}/cancel`)).body['warnings']).toContain(
+    `It has not been sent, and ${held}`,
+  );
+
+  gate.open();
+  const next = await jobs.restartJob(first);
+  expect(await app.why(last)).toMatchObject({
+    blockedBy: { taskId: first, restartedAs: next },
+    summary: expect.stringContaining(`(restarted as job ${next}, without its workflow), which has failed`),
+    advice: `Send the rest of the workflow as new tasks once the new job has succeeded: celeriac why ${next}`,
+  });
+  expect(await app.why(first)).toMatchObject({
+    summary: expect.stringContaining(`, and was restarted as job ${next}.`),
+    advice: `Look at that task: celeriac why ${next}`,
+  });
+  await expect(jobs.resumeJob(last)).rejects.toThrow(`Look at the new job: \`celeriac why ${next}\``);
+  await expect(app.history.rerun(first)).rejects.toThrow(`has been restarted as ${next}`);
 });
 
 test("a chord's body names the paused job inside a part, rather than a part that runs", async () => {

@@ -1,15 +1,17 @@
 /** No state outlasts its cause: failures that have been dealt with, and jobs in lists and exports. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, jest, test } from '@jest/globals';
 import { Celeriac, chain, chord, JobManager } from '../../../src/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate, type Gate } from '../../support/gate.ts';
 import { startWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
+import { runCommand } from '../cli/run-command.ts';
 
 const module = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'left-behind.mjs');
 const server = useRedis();
+let broker: string;
 let app: Celeriac;
 let jobs: JobManager;
 
@@ -19,9 +21,9 @@ function clientOf(url: string): { app: Celeriac; jobs: JobManager } {
 }
 
 beforeAll(async () => {
-  const url = server.freshDb();
-  ({ app, jobs } = clientOf(url));
-  await startWorker({ broker: url }, { app: module, settings: { result_extended: true } });
+  broker = server.freshDb();
+  ({ app, jobs } = clientOf(broker));
+  await startWorker({ broker }, { app: module, settings: { result_extended: true } });
 });
 
 const runsOf = ({ path }: Gate): number => (existsSync(`${path}.runs`) ? readFileSync(`${path}.runs`).length : 0);
@@ -66,6 +68,70 @@ test('a requeued dead letter whose success is not stored leaves the failures, an
   expect([await failures('letter'), await app.asyncResult('letter').state()]).toEqual([0, 'PENDING']);
   await expect(app.history.rerun('letter')).rejects.toThrow('no failure of it is stored');
   expect(runsOf(gate)).toBe(2);
+});
+
+test.each([
+  ['resumeJob', 'resumed', 'left.unknown'],
+  ['restartJob', 'restarted', 'left.dead-job'],
+] as const)('after %s, a requeue discards the dead letter of a job, and says why', async (action, verb, name) => {
+  const gate = closedGate();
+  const id = await jobs.createJob(name, { args: [gate.path] });
+  await until('the dead letter', async () => (await app.deadLetters.get(id)) !== null);
+  await reaches(id, 'failed');
+  const letter = await app.deadLetters.get(id);
+  gate.open();
+  const next = await jobs[action](id);
+  await reaches(next, name === 'left.unknown' ? 'failed' : 'completed');
+  expect(await app.why(id)).toMatchObject({
+    summary: expect.stringContaining(`was ${verb} as job ${next}`),
+    advice: `Look at that task: celeriac why ${next}`,
+  });
+  expect(await runCommand(broker, 'dead-letter', 'requeue', id)).toEqual({
+    code: 0,
+    stdout: '0 messages requeued.\n',
+    stderr: `Dead letter ${letter?.id} was discarded instead, because job ${id} was ${verb} as job ${next}.\n`,
+  });
+  expect(await app.deadLetters.get(id)).toBeNull();
+  expect(await jobs.getJob(id)).toMatchObject({ status: 'failed', state: 'FAILURE' });
+  await app.deadLetters.discard('all');
+});
+
+test('why says that a paused job was restarted', async () => {
+  const id = await jobs.createJob('left.approval');
+  await until('the job to wait', async () => (await jobs.getJob(id)).waiting != null);
+  await jobs.pauseJob(id);
+  await until('the job to stop', async () => (await app.asyncResult(id).state()) === 'PAUSED');
+  const next = await jobs.restartJob(id);
+  expect(await app.why(id)).toMatchObject({
+    restartedAs: next,
+    summary: `Task left.approval[${id}] was restarted as job ${next}.`,
+  });
+  await jobs.cancelJob(next);
+});
+
+test('why does not call a job scheduled that has its value, in a paused queue', async () => {
+  await app.control.addConsumer('approvals', { reply: true, limit: 1, timeout: 10 });
+  const id = await jobs.createJob('left.approval', { queue: 'approvals' });
+  await until('the job to wait', async () => (await jobs.getJob(id)).waiting != null);
+  await app.control.pauseQueue('approvals');
+  await jobs.sendToJob(id, 'approval', true);
+  expect(await app.why(id)).toMatchObject({
+    place: 'queued',
+    summary: `Task left.approval[${id}] is in queue "approvals", and the queue is paused.`,
+  });
+});
+
+test('the progress of an export ends with all jobs', async () => {
+  const url = server.freshDb();
+  for (let count = 0; count < 4; count += 1) await clientOf(url).jobs.createJob('left.approval');
+  // The clock passes the interval of the progress only while the first job is written.
+  const now = performance.now.bind(performance);
+  const clock = jest.spyOn(performance, 'now').mockImplementation(() => {
+    const write: unknown = Reflect.get(process.stdout, 'write');
+    return now() + (jest.isMockFunction(write) && write.mock.calls.length > 0 ? 1000 : 0);
+  });
+  const { stderr } = await runCommand(url, 'jobs', 'export').finally(() => clock.mockRestore());
+  expect(stderr).toMatch(/^1 of 4 jobs exported\n(?:.*\n)*4 of 4 jobs exported\n$/u);
 });
 
 test('a failed task that ignores its result and has reported progress is rerun once', async () => {

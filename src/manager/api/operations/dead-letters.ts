@@ -57,7 +57,9 @@ export const DEAD_LETTER_OPERATIONS = [
         maySend(letter.taskName ?? '');
         ids.push(letter.id);
       }
-      return { message: `${pluralize((await deadLetters.requeue(ids)).length, 'message')} sent again.` };
+      const { requeued, discarded } = await deadLetters.requeueAndReport(ids);
+      const notices = discarded.map(({ notice }) => notice);
+      return { message: [`${pluralize(requeued.length, 'message')} sent again.`, ...notices].join(' ') };
     },
   }),
   operation({

@@ -4,7 +4,7 @@
  */
 import { Router, type Request, type RequestHandler } from 'express';
 import type { Job } from '../../job.ts';
-import { refuseUnsent } from '../../unsent.ts';
+import { refuseBehindPause, refuseUnsent } from '../../unsent.ts';
 import { readJsonBody } from '../body.ts';
 import { pathId, principalOf, type ApiContext } from '../context.ts';
 import { describeAudience } from '../exit.ts';
@@ -78,12 +78,14 @@ async function perform(context: ApiContext, operation: Operation, request: Reque
   return { input, reply: result instanceof Reply ? result : new Reply(result) };
 }
 
-function jobOf({ manager }: ApiContext, { jobAction }: Operation, request: Request): Promise<Job> {
+function jobOf({ manager }: ApiContext, { id: operationId, jobAction }: Operation, request: Request): Promise<Job> {
   const id = pathId(request);
   return manager.getJob(id).catch((error: unknown) => {
     // The search reads all queues, and may find another user's job.
-    if (jobAction === undefined || !seesAll(principalOf(request))) throw error;
-    return refuseUnsent(manager, id, jobAction(request), error);
+    if (!seesAll(principalOf(request))) throw error;
+    if (jobAction !== undefined) return refuseUnsent(manager, id, jobAction(request), error);
+    if (operationId === 'getJob' || operationId === 'getJobStatus') return refuseBehindPause(manager, id, error);
+    throw error;
   });
 }
 
