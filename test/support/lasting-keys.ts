@@ -44,7 +44,7 @@ const LASTING_KEYS = {
   'killed workers': {
     'celeriac:answers:*': 'listed',
     'celeriac:runners': 'listed',
-    'celeriac:running:*': 'listed',
+    'celeriac:run-records:*': 'listed',
     unacked_mutex: 'ttl',
   },
   'killed requesters': { 'celeriac:asker:*': 'ttl' },

@@ -58,7 +58,7 @@ export class RunRecords {
 
   async of(instances: readonly string[]): Promise<RecordedRun[]> {
     const reading = instances.map(async (instance) => {
-      const names = reply.list(reply.text)(await this.#redis.command('HKEYS', this.#keys.running(instance)));
+      const names = reply.list(reply.text)(await this.#redis.command('HKEYS', this.#keys.runRecords(instance)));
       return names.flatMap((name) => parse(instance, name) ?? []);
     });
     return (await Promise.all(reading)).flat();
@@ -66,7 +66,7 @@ export class RunRecords {
 
   /** Returns a record's message, or null if the record is gone. */
   async read({ instance, name }: RunRecord): Promise<string | null> {
-    const entry = reply.optional(reply.text)(await this.#redis.command('HGET', this.#keys.running(instance), name));
+    const entry = reply.optional(reply.text)(await this.#redis.command('HGET', this.#keys.runRecords(instance), name));
     return entry && String(splitPosition(unwrapEntry(entry).raw).message);
   }
 

@@ -207,9 +207,9 @@ export const UPDATE_RUNS = defineScript({
       keys.runners,
       keys.expiry,
       ...changes.flatMap(({ instance, next }) => [
-        keys.running(instance),
+        keys.runRecords(instance),
         keys.answers(instance),
-        keys.running(next?.instance ?? instance),
+        keys.runRecords(next?.instance ?? instance),
       ]),
     ],
     args: changes.flatMap(({ instance, name, next }) => [instance, next?.instance ?? '', name, next?.entry ?? '']),
@@ -226,7 +226,7 @@ export const FIND_DEAD_RUNNERS = defineScript({
 export const TAKE_RUN = defineScript({
   file: 'broker/leases/lua/take-run.lua',
   call: (keys: BrokerKeys, { instance, name }: RunRecord, taker: string) => ({
-    keys: [keys.running(instance), keys.answers(instance), keys.members, keys.expiry],
+    keys: [keys.runRecords(instance), keys.answers(instance), keys.members, keys.expiry],
     args: [name, taker],
   }),
   reply: reply.flag,

@@ -167,7 +167,7 @@ describe.each([
     const { app, start } = await shopOf('plain');
     const keysLike = async (pattern: string) =>
       (await testPort(`${server.url}/${database}`).command('KEYS', prefix + pattern)) as string[];
-    const recorded = app.task('recorded', () => keysLike('celeriac:running:*'));
+    const recorded = app.task('recorded', () => keysLike('celeriac:run-records:*'));
     const count = app.task('count', (keys: string[]) => keys.length);
     app.task('hourly', () => undefined);
     await start();
@@ -178,7 +178,7 @@ describe.each([
     await beat.tick();
     now += 3_600_000;
     await beat.tick();
-    expect([await keysLike('celeriac:running:*'), await keysLike('celeriac:beats:entry:*')]).toEqual([
+    expect([await keysLike('celeriac:run-records:*'), await keysLike('celeriac:beats:entry:*')]).toEqual([
       [],
       [expect.any(String)],
     ]);

@@ -191,7 +191,7 @@ test('a worker that returns in time moves its records to its new id, and finishe
   s.proxy.refuse(false);
   reconnectNow();
   await until('the move', async () => (await s.records()).some(({ instance }) => instance !== s.instance));
-  expect(await s.redis.command('EXISTS', keys.running(s.instance))).toBe(0);
+  expect(await s.redis.command('EXISTS', keys.runRecords(s.instance))).toBe(0);
   s.release();
   await until('the chain to go on', () => s.effects.includes('ship a'));
   expect([await s.followUps(), await s.records()]).toEqual([['ship a'], []]);
@@ -204,10 +204,10 @@ test('a record waits for a worker of its queue, and expires without one', async 
   await s.cutOff('other');
   await setGoneSince(s.redis);
   const days =
-    (Number(await s.redis.command('ZSCORE', keys.expiry, keys.running(s.instance))) - Date.now() / 1000) / 86_400;
+    (Number(await s.redis.command('ZSCORE', keys.expiry, keys.runRecords(s.instance))) - Date.now() / 1000) / 86_400;
   expect(days).toBeCloseTo(7, 1);
   expect([await s.state('a'), (await s.records()).length]).toEqual(['PENDING', 1]);
-  await s.redis.command('DEL', keys.running(s.instance));
+  await s.redis.command('DEL', keys.runRecords(s.instance));
   await until('the instance to be unlisted', async () => (await s.redis.command('EXISTS', keys.runners)) === 0);
 });
 
@@ -216,7 +216,7 @@ test('the worker deletes a record that a snapshot has brought back, and writes o
   await s.order('a');
   await s.running(1);
   const restore = await snapshot(s.redis);
-  await s.redis.command('DEL', keys.running(s.instance), keys.runners);
+  await s.redis.command('DEL', keys.runRecords(s.instance), keys.runners);
   await s.recorded(1);
   s.release();
   await until('the chain to go on', () => s.effects.includes('ship a'));

@@ -1,6 +1,6 @@
 -- Acknowledges a chunk of messages by deleting them from `unacked`. Some may become run records in the same step.
 --
--- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, and with records: 5 runners, 6 expiry, 7 running
+-- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, and with records: 5 runners, 6 expiry, 7 run-records
 -- ARGV  1 and 2 for `once`, 3... fields, and with records: for each field its record's name or '', then the instance
 -- Returns the 1-based positions of the fields that the caller no longer owns. Their entries are left unchanged.
 
@@ -8,8 +8,8 @@
 --- @include "broker/lua/once.lua"
 --- @include "broker/lua/run-records.lua"
 
-local unacked_key, index_key, held_key, runners_key, expiry_key, running_key = unpack(KEYS, 2)
-local count = running_key and (#ARGV - 3) / 2 or #ARGV - 2
+local unacked_key, index_key, held_key, runners_key, expiry_key, records_key = unpack(KEYS, 2)
+local count = records_key and (#ARGV - 3) / 2 or #ARGV - 2
 
 return once(function()
   local fields, ours, lost = { unpack(ARGV, 3, 2 + count) }, {}, {}
@@ -18,7 +18,7 @@ return once(function()
       ours[#ours + 1] = fields[i]
       local name = ARGV[2 + count + i]
       local entry = name and name ~= '' and redis.call('HGET', unacked_key, fields[i])
-      if entry then record_run(runners_key, expiry_key, running_key, ARGV[#ARGV], name, entry) end
+      if entry then record_run(runners_key, expiry_key, records_key, ARGV[#ARGV], name, entry) end
     else
       lost[#lost + 1] = i
       redis.call('ZREM', held_key, fields[i])

@@ -2,7 +2,7 @@
 -- received them (holding/claim.ts). A message that is already acknowledged is deleted, or becomes a run record. Any
 -- other message moves into `unacked`.
 --
--- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, 5 member, 6 runners, 7 expiry, 8 running, then each message's
+-- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, 5 member, 6 runners, 7 expiry, 8 run-records, then each message's
 --       inbox, then the consumed lists
 -- ARGV  1 and 2 for `once`, 3 number of messages, 4... for each: the message, its queue name as JSON, and either its
 --       field and a spare one in case that is in use, or if it is acknowledged, '' and its record's name or ''.

@@ -1,7 +1,7 @@
 -- Requeues an already acknowledged message at the front of its list, because its task will not start after all. No
 -- other worker can have the message, but one may have failed its run record.
 --
--- KEYS  1 answers, 2 the list, 3 held, and with a record: 4 runners, 5 expiry, 6 running, 7 its instance's answers
+-- KEYS  1 answers, 2 the list, 3 held, and with a record: 4 runners, 5 expiry, 6 run-records, 7 its instance's answers
 -- ARGV  1 and 2 for `once`, 3 the message, and with a record: 4 its instance, 5 its name
 
 --- @include "redis/lua/full-memory.lua"

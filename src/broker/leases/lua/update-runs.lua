@@ -1,7 +1,7 @@
 -- Writes and deletes a worker's own run records. A record that another process has taken is left to that process. Safe
 -- to repeat.
 --
--- KEYS  1 runners, 2 expiry, then for each change: the record's `running` and `answers` so far, and its next `running`
+-- KEYS  1 runners, 2 expiry, then for each change: the record's `run-records` and `answers` so far, and its next `run-records`
 -- ARGV  for each change: the record's instance so far, its next instance, its name, and its entry or '' to delete it
 -- Returns for each change whether the record was taken.
 
@@ -11,14 +11,14 @@ local runners_key, expiry_key = KEYS[1], KEYS[2]
 local taken, emptied = {}, {}
 
 for i = 1, #ARGV / 4 do
-  local running_key, answers_key, next_key = unpack(KEYS, 3 * i, 3 * i + 2)
+  local records_key, answers_key, next_key = unpack(KEYS, 3 * i, 3 * i + 2)
   local instance, next_instance, name, entry = unpack(ARGV, 4 * i - 3, 4 * i)
   taken[i] = redis.call('HEXISTS', answers_key, taker_field(name))
   if taken[i] == 0 then
-    redis.call('HDEL', running_key, name)
-    emptied[instance] = running_key
+    redis.call('HDEL', records_key, name)
+    emptied[instance] = records_key
     if entry ~= '' then record_run(runners_key, expiry_key, next_key, next_instance, name, entry) end
   end
 end
-for instance, running_key in pairs(emptied) do unlist_if_empty(runners_key, expiry_key, running_key, instance) end
+for instance, records_key in pairs(emptied) do unlist_if_empty(runners_key, expiry_key, records_key, instance) end
 return taken
