@@ -113,6 +113,8 @@ test('a cancel is refused while the outcome of a run that has ended is overdue',
 test('a job whose outcome Redis has refused can be cancelled', async () => {
   await app.broker.command('RPUSH', 'celery-task-meta-refused', 'of another program');
   await send('refused', 'returns', false);
+  // A message that a blocking pop has just taken is in neither of the keys that `isIdle` checks.
+  await until('the mark', async () => (await field('refused', 'outcome')) !== null);
   await isIdle();
   expect((await manager.cancelJob('refused')).status).toBe('cancelled');
 });
