@@ -247,7 +247,7 @@ test('the JSON and YAML examples in the docs parse', () => {
   }
 });
 
-test('the shell examples in the docs use only existing commands and options', () => {
+test('the shell examples in the docs use only existing commands and options', async () => {
   const lines = others
     .filter(({ language }) => language === 'sh')
     .flatMap(({ title, code }) =>
@@ -258,13 +258,16 @@ test('the shell examples in the docs use only existing commands and options', ()
     )
     .filter(({ line }) => /^(npx )?celeriac /.test(line));
   expect(lines.length).toBeGreaterThan(20);
-  expect(lines.flatMap(({ title, line }) => unknownIn(line).map((word) => `${title}: ${line}: ${word}`))).toEqual([]);
+  const faults = lines.map(async ({ title, line }) =>
+    (await unknownIn(line)).map((word) => `${title}: ${line}: ${word}`),
+  );
+  expect((await Promise.all(faults)).flat()).toEqual([]);
 });
 
-const celeriac = await createProgram();
-
 /** Returns the unknown commands and options in a command line. */
-function unknownIn(line: string): string[] {
+async function unknownIn(line: string): Promise<string[]> {
+  // A program keeps the values that it has parsed, and refuses a second value for a filter.
+  const celeriac = await createProgram();
   const words = [...line.matchAll(/'[^']*'|"[^"]*"|\S+/g)].map(([word]) => word.replace(/^(['"])(.*)\1$/, '$2'));
   let [command, rest] = [celeriac, words.slice(words.indexOf('celeriac') + 1)];
   for (;;) {
