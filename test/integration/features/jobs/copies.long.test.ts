@@ -4,8 +4,10 @@ import { randomUUID } from 'node:crypto';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, chain, Ignore, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { unwrapEntry } from '../../../../src/protocol/redelivery.ts';
+import { testPort } from '../../../support/channel.ts';
 import { TestCluster } from '../../../support/cluster.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
+import { snapshot } from '../../../support/lost-writes.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { testRedis } from '../../../support/redis.ts';
 import { endLeases, makeDue } from '../../../support/time-passes.ts';
@@ -279,13 +281,31 @@ describe('a copy is parked', () => {
     await until('the run', () => did.length > 0);
     await send();
     await parked();
+    // A cold stop fails the job, but a killed worker writes nothing.
+    const undoStop = await snapshot(testPort(String(settings['brokerUrl'])));
     await worker.stop('cold');
+    await undoStop();
     await endLeases(app.broker);
     // Listing jobs stores the failure, which a read only derives.
     const isStored = () =>
       manager.listJobs({ status: 'running' }).then(async () => (await record('HGET', 'ended_as')) === 'failed');
     if (isFailed) await until('the failure', isStored);
     expect(await app.asyncResult(ID).state()).toBe(isFailed ? 'FAILURE' : 'STARTED');
+    await startWorker();
+    await until('the second run', () => did.length === 2);
+    isOpen = true;
+    await hasStatus('completed');
+    expect([did, drops()]).toEqual([['run', 'run', 'pay 0'], 0]);
+  });
+
+  test('and takes over once a cold stop has failed the job', async () => {
+    const worker = await start(running, { acksLate: false });
+    await send();
+    await until('the run', () => did.length > 0);
+    await send();
+    await parked();
+    await worker.stop('cold');
+    expect(await app.asyncResult(ID).state()).toBe('FAILURE');
     await startWorker();
     await until('the second run', () => did.length === 2);
     isOpen = true;
