@@ -53,6 +53,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   getTaskStatistics: 'viewer',
   getQueueStatistics: 'viewer',
   describeQueues: 'viewer',
+  countApprovals: 'viewer',
   listWaitingTasks: 'viewer',
   sampleQueue: 'viewer',
   listTaskRoutes: 'viewer',
