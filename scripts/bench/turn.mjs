@@ -31,7 +31,8 @@ const SETTLE_MS = 400;
  * Drains a backlog of `count` tasks, optionally of a given kind, and returns the cost.
  * @returns {Promise<{ tasks: number, seconds: number, cpuMicroseconds: number, redisMicroseconds: number }>} CPU per task
  */
-export async function drain({ server, workload, tree, count, kind, milliseconds = deadlines.drainMs }) {
+export async function drain({ server, workload, tree, count, kind, ...limits }) {
+  const { milliseconds = deadlines.drainMs, stallMs = deadlines.stallMs } = limits;
   await workload.reset();
   await workload.stage(count, kind?.());
   await sleep(SETTLE_MS);
@@ -49,8 +50,7 @@ export async function drain({ server, workload, tree, count, kind, milliseconds 
         const now = await workload.progress();
         // Children are queued behind all parents, so at first only the queue changes.
         if (now.completed !== last.completed || now.queued !== last.queued) movedAt = performance.now();
-        else if (performance.now() - movedAt > deadlines.stallMs)
-          throw new DeadlineError('the next result', deadlines.stallMs);
+        else if (performance.now() - movedAt > stallMs) throw new DeadlineError('the next result', stallMs);
         last = now;
         return last.completed >= count && last.idle;
       },

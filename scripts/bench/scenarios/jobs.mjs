@@ -53,9 +53,9 @@ export function entriesOf(kinds, contenders) {
 export const jobEntriesOf = (contenders) => entriesOf([...jobKinds, withWaitingSteps, withChildren], contenders);
 
 /** Drains a backlog of the entry's kind to warm up, and one of `count` tasks for the measurement. */
-export function drainEntry({ contender, kind }, environment, { warmUp, count }) {
+export function drainEntry({ contender, kind }, environment, { warmUp, count, stallMs }) {
   return withWorker(contender, environment, async ({ workload, tree }) => {
-    const backlog = { server: environment.server, workload, tree, kind: () => kind };
+    const backlog = { server: environment.server, workload, tree, stallMs, kind: () => kind };
     await drain({ ...backlog, count: warmUp });
     const drained = await drain({ ...backlog, count });
     return { ...drained, wrong: await workload.verify(count, contender) };

@@ -1,4 +1,5 @@
 /** Measures what an item of a list or cursor costs, and whether that grows with their number. */
+import { deadlines } from '../turn.mjs';
 import { drainEntry, entriesOf } from './jobs.mjs';
 
 export const LOOPS = { id: 'loops', label: 'the items of lists and cursors, which run only on request' };
@@ -21,7 +22,7 @@ export const loopEntriesOf = (contenders) =>
 /** Returns the figures per item. */
 export async function takeLoopsTurn(entry, environment) {
   const { items, count } = entry;
-  const turn = await drainEntry(entry, environment, { warmUp: 1, count });
+  const turn = await drainEntry(entry, environment, { warmUp: 1, count, stallMs: deadlines.drainMs });
   return {
     ...turn,
     tasks: count * items,
