@@ -126,7 +126,7 @@ export interface Blocker {
   readonly taskId: string;
   /** The task's registered name, if it is known. */
   readonly taskName: string | null;
-  /** Where that task is, such as `running` or `paused`. It is `ended` after a failure or revoke. */
+  /** The place of that task, such as `running` or `paused`. It is `ended` after a failure or revoke. */
   readonly place: TaskPlace;
   /** Its state according to all sources, or null if none has one. */
   readonly state: HistoryState | null;
