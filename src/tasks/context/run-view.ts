@@ -1,13 +1,21 @@
 /**
  * Gives each run of a `TaskHandler` a `this` that knows the run. One instance serves all runs, and behind a shared queue
  * the async context is that of another run, so `this.request` cannot rely on it.
+ *
+ * A class with private members and an arrow function in a field get the instance itself, which has only the async context.
+ * With tenants, that could be another tenant's, so both are refused.
  */
+import { ConfigError, IllegalStateError } from '../../errors.ts';
+import type { ScopeConfig } from '../../protocol/scope.ts';
+import { codeOf, hasPrivateMembers } from '../../util/values/private-members.ts';
 import { currentTask, findCurrentTask, type TaskContext } from './context.ts';
+import { headerConfigOf } from './passed-headers.ts';
 import { isLate } from './write-guard.ts';
-import { hasPrivateMembers } from '../../util/values/private-members.ts';
 
 /** The key under which a view has its run. `TaskHandler` declares it, to ask for views. */
 export const OWN_RUN = Symbol.for('celeriac.ownRun');
+
+const NO_TENANT = 'cannot tell which run it serves, so with celeriac_scope_headers it could act for another tenant';
 
 /** Returns a function that gives `this` for a run. All fields are still read from the instance, and written to it. */
 export function viewsOf(instance: object): (context: TaskContext) => object {
@@ -18,12 +26,34 @@ export function viewsOf(instance: object): (context: TaskContext) => object {
     });
 }
 
-/** Returns the run that a handler's `this` belongs to. @throws IllegalStateError outside of a run. */
+/** @throws ConfigError if the app has tenants, and the handler's class or one of its fields can get no view. */
+export function checkViews(taskName: string, instance: object | null, config: ScopeConfig): void {
+  if (instance === null || !(OWN_RUN in instance) || config.celeriacScopeHeaders.length === 0) return;
+  if (needsInstance(instance))
+    throw new ConfigError(
+      `task "${taskName}": a TaskHandler with #private members ${NO_TENANT}. Give them plain names, as with TypeScript's private`,
+    );
+  const field = Object.keys(instance).find((name) => isArrowOnRun(instance, name));
+  if (field !== undefined)
+    throw new ConfigError(
+      `task "${taskName}": the arrow function in the field ${field} ${NO_TENANT}. Make it a method`,
+    );
+}
+
+/**
+ * Returns the run that a handler's `this` belongs to.
+ * @throws IllegalStateError outside of a run, and for the instance itself if the app has tenants.
+ */
 export function runOf(handler: object): TaskContext {
   const own = Reflect.get(handler, OWN_RUN) as TaskContext | undefined;
-  if (own === undefined) return currentTask();
   // A callback that the first run has created, as for a client that all runs share, keeps the view of that run.
-  return isLate(own) ? (findCurrentTask() ?? own) : own;
+  if (own !== undefined) return isLate(own) ? (findCurrentTask() ?? own) : own;
+  const current = currentTask();
+  if (headerConfigOf(current.app).celeriacScopeHeaders.length === 0) return current;
+  throw new IllegalStateError(
+    `task "${current.name}": the instance that all runs share ${NO_TENANT}. ` +
+      'Call this code as a method, from run or a hook: not from an arrow function in a field, or one that the constructor has bound',
+  );
 }
 
 /** JavaScript lets no proxy reach a private member. */
@@ -31,4 +61,20 @@ function needsInstance(instance: object): boolean {
   for (let type: unknown = instance.constructor; typeof type === 'function'; type = Object.getPrototypeOf(type))
     if (hasPrivateMembers(type)) return true;
   return false;
+}
+
+/** Returns true if a field has an arrow function that reads a member of the run, as in `this.request`. */
+function isArrowOnRun(instance: object, field: string): boolean {
+  const value: unknown = Object.getOwnPropertyDescriptor(instance, field)?.value;
+  if (typeof value !== 'function') return false;
+  const code = codeOf(Function.prototype.toString.call(value));
+  if (!/^(?:async)?(?:\(|[\w$]+=>)/u.test(code)) return false;
+  return [...code.matchAll(/this\.(\w+)/gu)].some(([, name = '']) => isMemberOfRun(instance, name));
+}
+
+/** The members of the run are those that `TaskHandler` itself declares, unless the subclass has one of that name. */
+function isMemberOfRun(instance: object, name: string): boolean {
+  let owner: object | null = instance;
+  while (owner !== null && !Object.hasOwn(owner, name)) owner = Object.getPrototypeOf(owner) as object | null;
+  return name !== 'constructor' && owner !== null && Object.hasOwn(owner, OWN_RUN);
 }

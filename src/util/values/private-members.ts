@@ -16,8 +16,8 @@ export function hasPrivateMembers(type: unknown): boolean {
   return known.get(type) === true;
 }
 
-/** Returns a source without its comments, texts and regular expressions, or all of it if its syntax is unknown. */
-function codeOf(source: string): string {
+/** Returns a source without its spaces, comments, texts and regular expressions, or all of it if its syntax is unknown. */
+export function codeOf(source: string): string {
   const { tokenizer, tokTypes } = acorn();
   const texts = [tokTypes.string, tokTypes.template, tokTypes.invalidTemplate, tokTypes.regexp];
   try {

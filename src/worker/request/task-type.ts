@@ -11,6 +11,7 @@ import type { Logger } from '../../log.ts';
 import { isBuiltinTask } from '../../protocol/builtin-tasks.ts';
 import { acceptSet, contentTypeOf, isAccepted } from '../../protocol/serializers/serializers.ts';
 import { annotated, misspelledAnnotations } from '../../tasks/annotations.ts';
+import { checkViews } from '../../tasks/context/run-view.ts';
 import { withSettings } from '../../tasks/context/with-settings.ts';
 import { checkClassFields } from '../../tasks/class-fields.ts';
 import { parseMemory } from '../../tasks/options/resource-limits.ts';
@@ -84,6 +85,7 @@ function hintAtUnusedBackoff(types: ReadonlyMap<string, TaskType>, logger: Logge
 export function compileTaskType(registered: TaskDefinition, config: Config): TaskType {
   const definition = annotated(registered, config.taskAnnotations);
   checkClassFields(definition);
+  checkViews(definition.name, definition.instance, config);
   const { options } = definition;
   const effective = withSettings(options, config);
   const { taskAcksOnFailureOrTimeout: acksDefault } = config;

@@ -153,6 +153,62 @@ test("behind a shared queue, a middleware's next() and a class's request keep th
   );
 });
 
+test.each<[string, () => new () => TaskHandler, RegExp]>([
+  [
+    'private members',
+    () =>
+      class extends TaskHandler {
+        readonly #header = 'Tenant';
+        run(): unknown {
+          return this.request.headers[this.#header];
+        }
+      },
+    /^task "own": a TaskHandler with #private members cannot tell which run it serves/,
+  ],
+  [
+    'an arrow function that reads the run',
+    () =>
+      class extends TaskHandler {
+        readonly who = async (): Promise<unknown> => {
+          return this.request.headers['Tenant'];
+        };
+        run(): unknown {
+          return this.who();
+        }
+      },
+    /^task "own": the arrow function in the field who cannot tell which run it serves/,
+  ],
+])('a class with %s is refused by a worker with tenants, and runs without them', async (_kind, define, refusal) => {
+  const scoped = await shop();
+  scoped.app.task('own', define());
+  await expect(scoped.start()).rejects.toThrow(refusal);
+  const { app, start } = await shop({ celeriacScopeHeaders: [] });
+  const own = app.task('own', define());
+  await start();
+  expect(await (await own.applyAsync({ headers: { Tenant: 'a' } })).get(WAIT)).toBe('a');
+});
+
+test('with tenants, a field may have any function, but the shared instance gives out no run', async () => {
+  const { app, as, start } = await shop();
+  class Own extends TaskHandler {
+    readonly prefix = 'tenant ';
+    readonly label = (name: unknown): string => this.prefix + String(name); // not this.request
+    readonly bound = this.who.bind(this);
+    who(): unknown {
+      return this.request.headers['Tenant'];
+    }
+    run(isBound: boolean): string {
+      return this.label(isBound ? this.bound() : this.who());
+    }
+  }
+  const own = app.task('own', Own);
+  await start();
+  expect(await (await as('a', () => own.delay(false))).get(WAIT)).toBe('tenant a');
+  await expect((await as('a', () => own.delay(true))).get(WAIT)).rejects.toThrow(
+    'task "own": the instance that all runs share cannot tell which run it serves',
+  );
+});
+
 test('behind a shared queue, the methods of a task send and call in its own scope', async () => {
   const { app, runs, step, as, start } = await shop();
   const uses: Record<string, (task: TaskContext, send: () => Promise<string>, label: string) => Promise<unknown>> = {
