@@ -1,13 +1,32 @@
 /**
  * Sends the script calls of one tick in one write, in their order. A write to the socket costs more than the rest of a
  * call, and the replies to one write make many tasks call again at once.
+ *
+ * Calls of a chunked script also share one command. For that a call may overtake those of other subjects, but no other.
  */
 import { asError } from '../base/errors.ts';
 import type { RedisArgument, RedisPort, Script } from '../base/port.ts';
+import type { ChunkCall, ChunkSender, PendingCall } from '../scripting/chunked-script.ts';
+
+/** Redis serves one such chunk in about a millisecond, while this process handles the reply to the one before. */
+const MAX_CHUNK_CALLS = 50;
+/** A larger call gets a chunk of its own. */
+const MAX_CHUNK_BYTES = 256 * 1024;
+
+interface OpenChunk {
+  /** The chunk's place among the waiting commands. */
+  readonly position: number;
+  readonly calls: PendingCall<unknown>[];
+  bytes: number;
+}
 
 export class Outbox implements Pick<RedisPort, 'run' | 'runBuffers'> {
   readonly #redis: RedisPort;
   readonly #waiting: (() => void)[] = [];
+  /** The latest chunk of each script. */
+  readonly #chunks = new Map<object, OpenChunk>();
+  /** The position of each subject's latest chunk. */
+  readonly #positions = new Map<string, number>();
 
   constructor(redis: RedisPort) {
     this.#redis = redis;
@@ -21,8 +40,19 @@ export class Outbox implements Pick<RedisPort, 'run' | 'runBuffers'> {
     return this.#add(() => this.#redis.runBuffers(script, keys, args));
   }
 
+  /** Adds a call to a chunk of its script. */
+  join<Output>(script: ChunkSender<Output>, call: ChunkCall): Promise<Output> {
+    const bytes = call.args.reduce((sum: number, arg) => sum + (typeof arg === 'number' ? 0 : arg.length), 0);
+    const chunk = this.#chunkWithRoom(script, call.subject, bytes) ?? this.#openChunk(script);
+    this.#positions.set(call.subject, chunk.position);
+    chunk.bytes += bytes;
+    return new Promise((resolve, reject) => void chunk.calls.push({ call, resolve, reject }));
+  }
+
   /** Sends the waiting calls now. */
   readonly flush = (): void => {
+    this.#chunks.clear();
+    this.#positions.clear();
     const sendAll = (): void => {
       for (const send of this.#waiting.splice(0)) send();
     };
@@ -30,10 +60,29 @@ export class Outbox implements Pick<RedisPort, 'run' | 'runBuffers'> {
     else sendAll();
   };
 
+  #chunkWithRoom(script: object, subject: string, bytes: number): OpenChunk | undefined {
+    const chunk = this.#chunks.get(script);
+    if (chunk === undefined || chunk.position <= (this.#positions.get(subject) ?? -1)) return undefined;
+    return chunk.calls.length < MAX_CHUNK_CALLS && chunk.bytes + bytes <= MAX_CHUNK_BYTES ? chunk : undefined;
+  }
+
+  #openChunk(script: ChunkSender<unknown>): OpenChunk {
+    const chunk: OpenChunk = { position: this.#waiting.length, calls: [], bytes: 0 };
+    this.#chunks.set(script, chunk);
+    this.#enqueue(() => void script.send(this.#redis, chunk.calls));
+    return chunk;
+  }
+
+  #enqueue(send: () => void): void {
+    if (this.#waiting.length === 0) process.nextTick(this.flush);
+    this.#waiting.push(send);
+  }
+
   #add(call: () => Promise<unknown>): Promise<unknown> {
+    // This call has no subject, so no later one may overtake it.
+    if (this.#chunks.size > 0) this.#chunks.clear();
     return new Promise((resolve, reject) => {
-      if (this.#waiting.length === 0) process.nextTick(this.flush);
-      this.#waiting.push(() => {
+      this.#enqueue(() => {
         try {
           call().then(resolve, reject);
         } catch (error) {

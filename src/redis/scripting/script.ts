@@ -9,6 +9,8 @@ import { withIncludes } from './lua-includes.ts';
 import type { RedisArgument, RedisPort, Script } from '../base/port.ts';
 import type { Reader } from './reply.ts';
 
+type ScriptRunner = Pick<RedisPort, 'run' | 'runBuffers'>;
+
 export interface ScriptCall {
   readonly keys: readonly string[];
   readonly args?: readonly RedisArgument[];
@@ -24,13 +26,14 @@ export interface ScriptDefinition<Input extends readonly unknown[], Output> {
   readonly maxDelayMs?: number;
 }
 
-export class TypedScript<Input extends readonly unknown[], Output> implements Script {
+/** The source of a script, and the reader of its reply. */
+export abstract class LuaScript<Output> implements Script {
   readonly name: string;
   readonly maxDelayMs: number | undefined;
-  readonly #definition: ScriptDefinition<Input, Output>;
+  readonly #definition: Omit<ScriptDefinition<never, Output>, 'call'>;
   #lua: string | undefined;
 
-  constructor(definition: ScriptDefinition<Input, Output>) {
+  constructor(definition: Omit<ScriptDefinition<never, Output>, 'call'>) {
     this.name = basename(definition.file, '.lua');
     this.maxDelayMs = definition.maxDelayMs;
     this.#definition = definition;
@@ -42,21 +45,35 @@ export class TypedScript<Input extends readonly unknown[], Output> implements Sc
       .join(''));
   }
 
-  /** Runs the script. The command is sent synchronously, so calls reach Redis in the order in which they were made. */
-  run(redis: Pick<RedisPort, 'run' | 'runBuffers'>, ...input: Input): Promise<Output> {
-    const { keys, args = [] } = this.#definition.call(...input);
-    const sent = this.#definition.binary === true ? redis.runBuffers(this, keys, args) : redis.run(this, keys, args);
-    return sent.then(this.#read);
+  protected evaluate(redis: ScriptRunner, keys: readonly string[], args: readonly RedisArgument[]): Promise<unknown> {
+    return this.#definition.binary === true ? redis.runBuffers(this, keys, args) : redis.run(this, keys, args);
   }
 
-  readonly #read = (reply: unknown): Output => {
+  protected readonly read = (reply: unknown): Output => this.readAs(this.#definition.reply, reply);
+
+  protected readAs<T>(read: Reader<T>, reply: unknown): T {
     try {
-      return this.#definition.reply(reply);
+      return read(reply);
     } catch (cause) {
       const problem = errorMessage(cause);
       throw new RedisReplyError('UNEXPECTED', `script ${this.name}: unexpected reply: ${problem}`, { cause });
     }
-  };
+  }
+}
+
+export class TypedScript<Input extends readonly unknown[], Output> extends LuaScript<Output> {
+  readonly #call: ScriptDefinition<Input, Output>['call'];
+
+  constructor(definition: ScriptDefinition<Input, Output>) {
+    super(definition);
+    this.#call = definition.call;
+  }
+
+  /** Runs the script. The command is sent synchronously, so calls reach Redis in the order in which they were made. */
+  run(redis: ScriptRunner, ...input: Input): Promise<Output> {
+    const { keys, args = [] } = this.#call(...input);
+    return this.evaluate(redis, keys, args).then(this.read);
+  }
 }
 
 export function defineScript<Input extends readonly unknown[], Output>(

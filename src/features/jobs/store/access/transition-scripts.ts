@@ -2,7 +2,7 @@
 import { UNKNOWN_CALL } from '../../../../backend/progress.ts';
 import type { RedisArgument } from '../../../../redis/base/port.ts';
 import * as reply from '../../../../redis/scripting/reply.ts';
-import { defineScript } from '../../../../redis/scripting/script.ts';
+import { defineChunkedScript } from '../../../../redis/scripting/chunked-script.ts';
 import { copyField, writeCarrier, type Carrier } from '../format/carrier.ts';
 import { ttlAfter, type JobKeys } from '../format/keys.ts';
 import type { PackedMessage } from '../format/record.ts';
@@ -40,6 +40,12 @@ export function keysOf(keys: JobKeys, id: string): string[] {
   return [keys.meta(id), keys.legacyMeta(id), keys.pause(id), keys.record(id), keys.indexPrefix];
 }
 
+function keysWithProgress(keys: JobKeys, id: string): string[] {
+  const all = keysOf(keys, id);
+  all.push(keys.checkpoint(id), keys.results(id));
+  return all;
+}
+
 const NO_ENTRY = ['', '', '', '', '', '', ''];
 
 export function argumentsOf({ known, text, entry }: MetaChange, seconds: number): RedisArgument[] {
@@ -52,16 +58,17 @@ export function argumentsOf({ known, text, entry }: MetaChange, seconds: number)
   ];
 }
 
-export const SNAPSHOT = defineScript({
+export const SNAPSHOT = defineChunkedScript({
   file: 'features/jobs/store/lua/job-snapshot.lua',
-  call: (keys: JobKeys, id: string) => ({ keys: keysOf(keys, id) }),
+  call: (keys: JobKeys, id: string) => ({ subject: id, keys: keysOf(keys, id), args: [] }),
   binary: true,
   reply: snapshot,
 });
 
-export const SET_META = defineScript({
+export const SET_META = defineChunkedScript({
   file: 'features/jobs/store/lua/job-set-meta.lua',
   call: (keys: JobKeys, change: MetaChange) => ({
+    subject: change.id,
     keys: keysOf(keys, change.id),
     args: argumentsOf(change, keys.settings.metaSeconds),
   }),
@@ -75,12 +82,12 @@ export interface Registration {
   readonly etaMs: number | null;
 }
 
-export const REGISTER = defineScript({
+export const REGISTER = defineChunkedScript({
   file: 'features/jobs/store/lua/job-register.lua',
   call: (keys: JobKeys, change: MetaChange, { onlyIfNew, message, etaMs }: Registration) => {
     const { id } = change;
     const { metaSeconds, checkpointSeconds } = keys.settings;
-    const call = { keys: keysOf(keys, id), args: argumentsOf(change, metaSeconds) };
+    const call = { subject: id, keys: keysOf(keys, id), args: argumentsOf(change, metaSeconds) };
     call.args.push(onlyIfNew ? '1' : '', ...(message ?? ['', '']), keys.settings.layout?.() ?? '');
     if (etaMs === null) return call;
     call.keys.push(keys.log(id), keys.checkpoint(id), keys.results(id));
@@ -128,21 +135,22 @@ interface Start {
   readonly message: PackedMessage | null;
 }
 
-export const START = defineScript({
+export const START = defineChunkedScript({
   file: 'features/jobs/store/lua/job-start.lua',
   call: (keys: JobKeys, change: MetaChange, runner: Runner, { refusal, startedAt, message }: Start) => {
     const args = argumentsOf(change, keys.settings.metaSeconds);
     args.push(refusal, startedAt, runner.instance, runner.worker, runner.acksLate ? '1' : '0');
     args.push(runner.broker ?? '', Date.now(), ...carryingArguments(runner), ...(message ?? []));
-    return { keys: [...keysOf(keys, change.id), keys.results(change.id), keys.checkpoint(change.id)], args };
+    return { subject: change.id, keys: keysWithProgress(keys, change.id), args };
   },
   binary: true,
   reply: verdictOrSnapshot,
 });
 
-export const SET_RUN_FIELDS = defineScript({
+export const SET_RUN_FIELDS = defineChunkedScript({
   file: 'features/jobs/store/lua/job-set-run-fields.lua',
   call: (keys: JobKeys, id: string, carrier: string, pairs: readonly string[], unlessCancelled: boolean) => ({
+    subject: id,
     keys: unlessCancelled ? [keys.record(id), keys.meta(id), keys.pause(id)] : [keys.record(id)],
     args: [carrier, keys.settings.metaSeconds, ...pairs],
   }),
@@ -162,18 +170,17 @@ export interface End {
   readonly ifCarrier?: string | undefined;
 }
 
-export const END = defineScript({
+export const END = defineChunkedScript({
   file: 'features/jobs/store/lua/job-end.lua',
   call: (keys: JobKeys, change: MetaChange, { status, completedAt, call = UNKNOWN_CALL, run, ifCarrier }: End) => {
-    const { id } = change;
     const { checkpointSeconds, metaSeconds, isCheckpointTtlGiven } = keys.settings;
     // A failed job can be resumed for as long as it is kept.
     const isExtended = status === 'failed' && isCheckpointTtlGiven !== true;
     const progressSeconds = isExtended ? Math.max(checkpointSeconds, metaSeconds) : checkpointSeconds;
-    const args = [...argumentsOf(change, metaSeconds), status, completedAt, progressSeconds, call];
-    args.push(run?.carrier ?? '', run?.isStored === true ? '1' : '');
+    const args = argumentsOf(change, metaSeconds);
+    args.push(status, completedAt, progressSeconds, call, run?.carrier ?? '', run?.isStored === true ? '1' : '');
     if (ifCarrier !== undefined) args.push(ifCarrier);
-    return { keys: [...keysOf(keys, id), keys.checkpoint(id), keys.results(id)], args };
+    return { subject: change.id, keys: keysWithProgress(keys, change.id), args };
   },
   binary: true,
   reply: verdictOrSnapshot,

@@ -1,19 +1,22 @@
 -- The common part of the scripts for pause, resume, restart and cancel (../access/actions.ts). The caller reads the job with
 -- job-inspect.lua, and decides what to write. If the job has changed since, the script writes nothing and replies 'changed'.
 --
--- KEYS   1 to 5 as in transition.lua, 6 the task's state, 7 checkpoint, 8 item results
--- ARGV   1 to 11 as in transition.lua, 12 the job's id, the versions of 13 the job and 14 its state that the caller has read,
+-- KEYS   1 to 5 as in known-job.lua, 6 the task's state, 7 checkpoint, 8 item results
+-- ARGV   1 to 11 as in known-job.lua, 12 the job's id, the versions of 13 the job and 14 its state that the caller has read,
 --        15 the new state ('' to keep it), 16 its TTL in seconds (0 for none)
---- @include "features/jobs/store/lua/transition.lua"
+--- @include "features/jobs/store/lua/known-job.lua"
+--- @include "features/jobs/store/lua/index-job.lua"
 --- @include "backend/redis/lua/result-status.lua"
 
-local STATE, CHECKPOINT, RESULTS = KEYS[6], KEYS[7], KEYS[8]
+local JOB = read_metas({ job_at(1, #KEYS, 1, #ARGV) })[1]
+local META, _, FLAG, RECORD, INDEX, STATE, CHECKPOINT, RESULTS = unpack(KEYS, 1, 8)
+local SECONDS = JOB.seconds
 local ID, SEEN_JOB, SEEN_STATE, NEW_STATE, STATE_SECONDS = unpack(ARGV, 12, 16)
 
 -- Changes with the pause flag, and at each start, wait, end, pause and resume. The metas are compared as a whole.
 local function job_version()
   local fields = redis.pcall('HMGET', RECORD, 'instance', 'run_at', 'outcome', 'ended', 'held_at', 'resumed_as', 'restarted_as')
-  return redis.sha1hex(cjson.encode({ stored[3], fields.err or fields }))
+  return redis.sha1hex(cjson.encode({ JOB.flag, fields.err or fields }))
 end
 
 -- Changes with the task's status, but not with its progress, unless the status cannot be read here.
@@ -23,7 +26,7 @@ local function state_version()
   return redis.sha1hex(status_of(head) or redis.call('GET', STATE) or '')
 end
 
-local function is_same_job() return is_known and job_version() == SEEN_JOB end
+local function is_same_job() return JOB.is_known and job_version() == SEEN_JOB end
 
 local function is_same_state() return state_version() == SEEN_STATE end
 
@@ -35,6 +38,11 @@ local function is_current()
   if not is_same_job() then return false end
   local run = redis.pcall('HMGET', RECORD, 'instance', 'outcome')
   return (run[1] and not run[2]) or is_same_state()
+end
+
+local function write_status()
+  write_lasting_meta(JOB)
+  index_job(INDEX, 5)
 end
 
 -- Stores and publishes the new state. The key of another program is left alone.

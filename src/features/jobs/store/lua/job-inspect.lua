@@ -4,4 +4,4 @@
 -- Reply  { the snapshot, the state, the versions of the job and of its state }
 --- @include "features/jobs/store/lua/action.lua"
 
-return { snapshot(), redis.call('MGET', STATE)[1], job_version(), state_version() }
+return { snapshot(JOB), redis.call('MGET', STATE)[1], job_version(), state_version() }

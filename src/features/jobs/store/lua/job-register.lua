@@ -1,4 +1,4 @@
--- Records that a worker has received a job's message.
+-- Records that a worker has received the messages of jobs. For each job:
 --
 -- KEYS   1 to 5 as in transition.lua. With an ETA: 6 log, 7 checkpoint, 8 item results
 -- ARGV   1 to 11 as in transition.lua, 12 '1' if the job must have no record, 13 the message's field ('' for none) and
@@ -7,19 +7,28 @@
 --- @include "features/jobs/store/lua/transition.lua"
 --- @include "features/jobs/store/lua/extend-job.lua"
 
-local ttl = redis.call('TTL', RECORD)
-local has_record = ttl ~= -2
-if not is_known or (has_record and ARGV[12] == '1') then return snapshot() end
+local has_record = existence_of(keys_at(4, 4))
 
-local fields = { 'sent', '1', 'layout', ARGV[15] }
-if ARGV[16] then fields[5], fields[6] = 'eta', ARGV[16] end
-local function has(field) return has_record and redis.call('HEXISTS', RECORD, field) == 1 end
-if ARGV[13] ~= '' and not has('message') and not has('message_z') then
-  fields[#fields + 1] = ARGV[13]
-  fields[#fields + 1] = ARGV[14]
+local function has_message(record)
+  return redis.call('HEXISTS', record, 'message') == 1 or redis.call('HEXISTS', record, 'message_z') == 1
 end
-redis.call('HSET', RECORD, unpack(fields))
-if ttl ~= -1 and ttl < tonumber(SECONDS) then redis.call('EXPIRE', RECORD, SECONDS) end
-write_status()
-if ARGV[16] then extend_job({ META, RECORD, FLAG, KEYS[6] }, ARGV[17], KEYS[7], KEYS[8], ARGV[18]) end
-return 'done'
+
+return change_jobs(function(job)
+  local only_if_new, field, message, layout, eta, seconds, progress_seconds = unpack(ARGV, job.arg + 11, job.last_arg)
+  local record = job.record
+  local is_new = not has_record(record)
+  if only_if_new == '1' and not is_new then return snapshot(job) end
+
+  local ttl = is_new and -2 or redis.call('TTL', record)
+  if field == '' or not is_new and has_message(record) then redis.call('HSET', record, 'sent', '1', 'layout', layout)
+  else redis.call('HSET', record, 'sent', '1', 'layout', layout, field, message) end
+  if eta then redis.call('HSET', record, 'eta', eta) end
+  if ttl ~= -1 and ttl < tonumber(job.seconds) then redis.call('EXPIRE', record, job.seconds) end
+  write_lasting_meta(job, ttl)
+  job.is_indexed = true
+  if eta then
+    local meta, _, flag, _, _, log, checkpoint, results = unpack(KEYS, job.key, job.key + 7)
+    extend_job({ meta, record, flag, log }, seconds, checkpoint, results, progress_seconds)
+  end
+  return 'done'
+end)

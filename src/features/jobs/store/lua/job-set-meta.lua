@@ -1,9 +1,11 @@
--- Replaces a job's meta, and indexes the job if there is an entry.
+-- Replaces the metas of jobs, and indexes those that have an entry.
 --
 -- KEYS, ARGV   as in transition.lua
--- Reply        'done', or the snapshot
+-- Reply        for each job 'done', or the snapshot
 --- @include "features/jobs/store/lua/transition.lua"
 
-if not is_known then return snapshot() end
-write_status()
-return 'done'
+return change_jobs(function(job)
+  write_lasting_meta(job)
+  job.is_indexed = true
+  return 'done'
+end)

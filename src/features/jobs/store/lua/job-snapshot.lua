@@ -1,7 +1,7 @@
--- Reads a job for its next transition.
+-- Reads jobs for their next transition.
 --
 -- KEYS   as in transition.lua
--- Reply  the snapshot
+-- Reply  for each job its snapshot
 --- @include "features/jobs/store/lua/transition.lua"
 
-return snapshot()
+return answer_calls(jobs, snapshot)

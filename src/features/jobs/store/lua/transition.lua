@@ -1,39 +1,38 @@
--- The common part of the scripts that change a job's state (../access/transitions.ts). The caller derives the new meta from
--- the ones that it knows. If those are outdated, the script writes nothing, and returns the job's snapshot.
+-- The common part of the scripts for a job's way from its arrival to its end (../access/transitions.ts). Each serves a
+-- chunk of jobs, and changes the index with one command for each set.
 --
--- KEYS   1 meta, 2 legacy meta, 3 pause flag, 4 record, 5 the prefix of the index
--- ARGV   1 the known meta and 2 legacy meta ('' for none), 3 the new meta ('' to keep it), 4 TTL in seconds,
---        5 to 11 the index entry
+-- KEYS, ARGV   for each job as in known-job.lua, joined as in redis/lua/calls.lua
+--- @include "redis/lua/calls.lua"
+--- @include "features/jobs/store/lua/known-job.lua"
 --- @include "features/jobs/store/lua/index-job.lua"
 
-local META, LEGACY, FLAG, RECORD, INDEX = KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5]
-local KNOWN_META, KNOWN_LEGACY, NEW_META, SECONDS = ARGV[1], ARGV[2], ARGV[3], ARGV[4]
+local INDEX = KEYS[5]
+local jobs = read_metas(read_calls(job_at))
 
--- A key of the wrong type is read as missing.
-local stored = redis.call('MGET', META, LEGACY, FLAG)
-local is_known = (stored[1] or '') == KNOWN_META and (stored[2] or '') == KNOWN_LEGACY
-
--- Returns { meta, legacy meta, flag, { field, value, ... } or Redis' error message }, with '' for the message's value.
-local function snapshot()
-  local names, fields = redis.pcall('HKEYS', RECORD), {}
-  for _, name in ipairs(names) do
-    fields[#fields + 1] = name
-    fields[#fields + 1] = (name == 'message' or name == 'message_z') and '' or redis.call('HGET', RECORD, name)
+-- Returns the keys that the jobs have at these positions.
+local function keys_at(first, last)
+  local keys, n = {}, 0
+  for _, job in ipairs(jobs) do
+    for at = first, last do
+      n = n + 1
+      keys[n] = KEYS[job.key + at - 1]
+    end
   end
-  return { stored[1], stored[2], stored[3], names.err or fields }
+  return keys
 end
 
--- Writes the new meta. Without `seconds` it has no TTL.
-local function write_meta(seconds)
-  if NEW_META == '' then return end
-  -- Fails for another program's key, which SET would overwrite.
-  if not stored[1] then redis.call('STRLEN', META) end
-  if seconds then redis.call('SET', META, NEW_META, 'EX', seconds) else redis.call('SET', META, NEW_META) end
-end
-
--- The meta of a kept job has no TTL, like its record.
-local function write_status(is_persistent)
-  is_persistent = is_persistent or redis.call('TTL', RECORD) == -1
-  write_meta(not is_persistent and math.max(SECONDS, stored[1] and redis.call('TTL', META) or 0))
-  index_job(INDEX, 5)
+-- Returns the reply of `change(job)` for each job that is as its caller knows it, and the snapshot of any other. Indexes
+-- the jobs for which `change` has set `is_indexed`.
+local function change_jobs(change)
+  local replies = answer_calls(jobs, function(job)
+    if job.is_known then return change(job) end
+    return snapshot(job)
+  end)
+  local entries = {}
+  for _, job in ipairs(jobs) do
+    if job.is_indexed and job.id ~= '' then entries[#entries + 1] = job.arg + 4 end
+  end
+  local failures = index_jobs(INDEX, entries, redis.pcall)
+  for i, job in ipairs(next(failures) and jobs or {}) do replies[i] = failures[job.id] or replies[i] end
+  return replies
 end

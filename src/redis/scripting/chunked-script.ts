@@ -1,0 +1,93 @@
+/**
+ * Typed wrappers for scripts that serve many calls at once. The wrapper describes one call. An outbox
+ * (../connection/outbox.ts) joins the calls of a tick, and ../lua/calls.lua takes them apart.
+ */
+import { asError, isReplyError, replyError } from '../base/errors.ts';
+import { isOutage, isOutOfMemory } from '../base/classify-error.ts';
+import type { RedisArgument, RedisPort } from '../base/port.ts';
+import { RedisReplyError } from '../../errors.ts';
+import { LuaScript, type ScriptCall, type ScriptDefinition } from './script.ts';
+
+export interface ChunkCall extends Required<ScriptCall> {
+  /** Calls with the same subject, such as a job's id, keep their order, and never share a chunk. */
+  readonly subject: string;
+}
+
+export interface PendingCall<Output> {
+  readonly call: ChunkCall;
+  resolve(output: Output): void;
+  reject(error: Error): void;
+}
+
+interface Definition<Input extends readonly unknown[], Output> extends ScriptDefinition<Input, Output> {
+  readonly call: (...input: Input) => ChunkCall;
+}
+
+export interface ChunkSender<Output> {
+  send(redis: RedisPort, chunk: readonly PendingCall<Output>[]): Promise<void>;
+}
+
+interface ChunkCollector {
+  join<Output>(script: ChunkSender<Output>, call: ChunkCall): Promise<Output>;
+}
+
+export class ChunkedScript<Input extends readonly unknown[], Output> extends LuaScript<Output> {
+  readonly #call: Definition<Input, Output>['call'];
+
+  constructor(definition: Definition<Input, Output>) {
+    super(definition);
+    this.#call = definition.call;
+  }
+
+  run(outbox: ChunkCollector, ...input: Input): Promise<Output> {
+    return outbox.join<Output>(this, this.#call(...input));
+  }
+
+  /** Sends a chunk, and settles each of its calls. Never rejects. */
+  async send(redis: RedisPort, chunk: readonly PendingCall<Output>[]): Promise<void> {
+    const keys: string[] = [];
+    const args: RedisArgument[] = [];
+    let sizes = '';
+    for (const { call } of chunk) {
+      for (const key of call.keys) keys.push(key);
+      for (const arg of call.args) args.push(arg);
+      sizes += `${call.keys.length} ${call.args.length} `;
+    }
+    args.push(sizes);
+    try {
+      const replies = this.readAs(asReplies, await this.evaluate(redis, keys, args));
+      replies.forEach((reply, i) => this.#settle(chunk[i] as PendingCall<Output>, reply));
+      if (replies.length < chunk.length) void this.send(redis, chunk.slice(replies.length));
+    } catch (error) {
+      for (const pending of chunk) {
+        if (chunk.length > 1 && mayPassAlone(error)) void this.send(redis, [pending]);
+        else pending.reject(asError(error));
+      }
+    }
+  }
+
+  #settle(pending: PendingCall<Output>, reply: unknown): void {
+    try {
+      if (isReplyError(reply)) throw replyError(reply, `script ${this.name}: `);
+      pending.resolve(this.read(reply));
+    } catch (error) {
+      pending.reject(asError(error));
+    }
+  }
+}
+
+function asReplies(reply: unknown): unknown[] {
+  if (Array.isArray(reply) && reply.length > 0) return reply;
+  throw new TypeError('expected a reply for each call');
+}
+
+/** An ACL may deny the keys of only one call, and a full Redis may have room for some of them (../memory/overdraft.ts). */
+function mayPassAlone(error: unknown): boolean {
+  return isOutOfMemory(error) || (error instanceof RedisReplyError && !isOutage(error));
+}
+
+export function defineChunkedScript<Input extends readonly unknown[], Output>(
+  definition: Definition<Input, Output>,
+): ChunkedScript<Input, Output> {
+  return new ChunkedScript(definition);
+}
