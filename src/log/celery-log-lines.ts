@@ -6,18 +6,14 @@
  * Callers on the hot path check `logger.isEnabled` first to avoid building unused strings.
  */
 
-import { cutText } from '../util/values/cut-text.ts';
 import { cutMessage, cutStack } from './cut-error.ts';
 
-/** Maximum number of characters of a message body to log. Celery: consumer.py dump_body, 1024. */
-const MAX_BODY_CHARS = 1_024;
-
-/** Placeholder logged instead of a message body or result when `celeriac_hide_arguments` is set. */
+/** Placeholder logged instead of arguments or a result when `celeriac_hide_arguments` is set. */
 export const HIDDEN = '...';
 
 /**
- * For a task message that cannot be run, Celery logs that it was discarded. celeriac keeps such messages, so it logs
- * this sentence instead.
+ * Differs from Celery, which discards a message that cannot be run, and logs its body. The dead letter has that body, and
+ * no mask would find a password in its base64.
  */
 const DEAD_LETTER_HINT = 'The message is kept as a dead letter: celeriac dead-letter list.';
 
@@ -56,24 +52,17 @@ export const logLines = {
     `Hard time limit (${seconds}s) exceeded for ${task(name, id)}`,
 
   /** Logged at error level, for a task that is not registered. */
-  unknownTask: (name: string, body: MessageBody, headers: string | null = null) =>
-    `Received unregistered task of type '${printable(name)}'.\n${DEAD_LETTER_HINT}\n\nIs the module that defines it loaded? Unless it is the app's own module (-A), list it in the setting imports.\n\nbody: ${formatBody(body)}${
-      headers === null ? '' : `\nheaders: ${headers}`
-    }`,
+  unknownTask: (name: string) =>
+    `Received unregistered task of type '${printable(name)}'.\n${DEAD_LETTER_HINT}\n\nIs the module that defines it loaded? Unless it is the app's own module (-A), list it in the setting imports.`,
   /** Logged at error level. */
-  invalidTask: (reason: string, body: MessageBody) =>
-    `Received invalid task message: ${printable(reason)}\n${DEAD_LETTER_HINT}\n\nbody: ${formatBody(body)}`,
-  contentDisallowed: (reason: string, body: MessageBody) =>
-    `Received invalid task message: ${printable(reason)}\n${DEAD_LETTER_HINT}\n\nbody: ${formatBody(body)}`,
+  invalidTask: (reason: string) => `Received invalid task message: ${printable(reason)}\n${DEAD_LETTER_HINT}`,
   /**
    * Logged at warning level, for a message that is not a task message. The first line is Celery's wording, because
    * alerts match on it.
    */
-  unknownMessage: (body: MessageBody) =>
-    `Received and deleted unknown message.  Wrong destination?!?\n${DEAD_LETTER_HINT}\n\nbody: ${formatBody(body)}`,
+  unknownMessage: `Received and deleted unknown message.  Wrong destination?!?\n${DEAD_LETTER_HINT}`,
   /** Logged at critical level. */
-  decodeError: (reason: string, body: MessageBody) =>
-    `Can't decode message body: ${printable(reason)}\n\nbody: ${formatBody(body)}`,
+  decodeError: (reason: string) => `Can't decode message body: ${printable(reason)}\n${DEAD_LETTER_HINT}`,
 
   connected: (url: string) => `Connected to ${url}`,
   /** Logged at error level. `next` is the result of `tryingAgain`, or an empty string. */
@@ -111,18 +100,6 @@ export const logLines = {
   /** Logged at error level, when a schedule entry is invalid and cannot be sent. */
   dueTaskFailed: (entry: string, reason: string) => `Message Error: Couldn't apply scheduled task ${entry}: ${reason}`,
 } as const;
-
-type MessageBody = string | Uint8Array;
-
-/** Formats a message body for the log: truncated, and followed by its full size in bytes. */
-function formatBody(body: MessageBody): string {
-  const bytes = typeof body === 'string' ? Buffer.byteLength(body) : body.byteLength;
-  const text =
-    typeof body === 'string'
-      ? body
-      : Buffer.from(body.buffer, body.byteOffset, Math.min(bytes, MAX_BODY_CHARS * 4)).toString();
-  return `${printable(cutText(text, MAX_BODY_CHARS))}${text.length > MAX_BODY_CHARS ? '...' : ''} (${bytes}b)`;
-}
 
 /** Escapes control characters in untrusted input, so that it cannot control a terminal or forge log lines. */
 export function printable(text: string): string {

@@ -33,7 +33,6 @@ export function createReceiver(ports: ConsumerPorts): Receiver {
   };
   const receiver: Receiver = new Receiver({
     ...ports,
-    hidesArguments: config.celeriacHideArguments,
     strategyOf: (name) => strategies.get(name),
     rejectUnknown: async (delivery, task, error) => {
       if (!(await leave(delivery, task.task)))

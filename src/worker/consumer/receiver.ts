@@ -15,7 +15,7 @@ import {
   NotRegisteredError,
   keepClassNames,
 } from '../../errors.ts';
-import { HIDDEN, JSON_ONLY, sentences, type Logger } from '../../log.ts';
+import { JSON_ONLY, sentences, type Logger } from '../../log.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import { scanElements, skipSpace } from '../../protocol/serializers/json-scan.ts';
 import { isAccepted } from '../../protocol/serializers/serializers.ts';
@@ -55,8 +55,6 @@ export interface ReceiverOptions {
   readonly background: Background;
   readonly accept: ReadonlySet<string>;
   readonly maxBodyBytes: number;
-  /** The `celeriac_hide_arguments` setting. If true, the content of rejected messages is not logged. */
-  readonly hidesArguments: boolean;
   /** Returns the strategy for a task name, or undefined if the task is not registered. */
   readonly strategyOf: (name: string) => Strategy | undefined;
   /** Handles an unregistered task: leaves it to another worker, or fails it and dead-letters its message. */
@@ -194,14 +192,13 @@ export class Receiver {
   }
 
   #reject(delivery: Delivery, error: unknown): void {
-    const { logger, background, hidesArguments } = this.#options;
-    const raw = hidesArguments ? HIDDEN : delivery.raw;
+    const { logger, background } = this.#options;
     const reason = errorMessage(error);
     const context = { queue: delivery.queue, delivery_tag: delivery.field, [JSON_ONLY]: true };
-    if (error instanceof UnknownMessage) logger.warn(sentences.unknownMessage(raw), context);
-    else if (error instanceof InvalidTaskError) logger.error(sentences.invalidTask(reason, raw), context);
-    else if (error instanceof ContentDisallowedError) logger.error(sentences.contentDisallowed(reason, raw), context);
-    else if (error instanceof DecodeError) logger.critical(sentences.decodeError(reason, raw), context);
+    if (error instanceof UnknownMessage) logger.warn(sentences.unknownMessage, context);
+    else if (error instanceof InvalidTaskError || error instanceof ContentDisallowedError)
+      logger.error(sentences.invalidTask(reason), context);
+    else if (error instanceof DecodeError) logger.critical(sentences.decodeError(reason), context);
     else logger.critical(`Receiving a message of queue "${delivery.queue}" failed: ${reason}`, { ...context, error });
     if (!delivery.isSettled) background.run('quarantining a message', this.#quarantine(delivery, error));
     emitRejected(delivery, error, logger);

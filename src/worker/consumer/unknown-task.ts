@@ -5,7 +5,7 @@
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { NotRegisteredError } from '../../errors.ts';
-import { HIDDEN, sentences } from '../../log.ts';
+import { sentences } from '../../log.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { FAILURE } from '../../protocol/states.ts';
@@ -26,9 +26,9 @@ export async function failUnknownTask(
   resultExtended: boolean,
   ports: SettlementPorts,
 ): Promise<void> {
-  const { observer, hidesArguments, logger } = ports;
+  const { observer, logger } = ports;
   const { id, task: name } = task;
-  logger.error(sentences.unknownTask(name, hidesArguments ? HIDDEN : delivery.raw), { task_id: id, task_name: name });
+  logger.error(sentences.unknownTask(name), { task_id: id, task_name: name });
   await failUnreadTask(delivery, task, error, resultExtended, ports, `NotRegistered(${pyRepr(name)})`);
   observer?.unknown();
   emitUnknown(delivery, task, error, logger);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { deflateSync } from 'node:zlib';
 import { beforeAll, expect, jest, test } from '@jest/globals';
 import { Celeriac, chain, JobManager } from '../../../src/index.ts';
-import { encodeEnvelope } from '../../../src/protocol/envelope.ts';
+import { encodeEnvelope, type Envelope } from '../../../src/protocol/envelope.ts';
 import { parsableJson } from '../../../src/protocol/serializers/json-limits.ts';
 import { DecodeMemory } from '../../../src/protocol/values/decode-memory.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
@@ -16,14 +16,25 @@ const TOO_LARGE = 'Send less data, or give the process a larger heap';
 
 const server = useRedis();
 let client: Celeriac;
+let worker: Awaited<ReturnType<typeof startWorker>>;
 
 beforeAll(async () => {
   const url = server.freshDb();
   client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   const settings = { accept_content: ['json', 'yaml', 'msgpack', 'pickle'] };
   const env = { NODE_OPTIONS: '--max-old-space-size=256' };
-  await startWorker({ broker: url }, { app: APP, args: ['--without-mingle', '-c', '4'], settings, env });
+  worker = await startWorker({ broker: url }, { app: APP, args: ['--without-mingle', '-c', '4'], settings, env });
 });
+
+function push(message: Pick<Envelope, 'body' | 'contentType' | 'headers'>): Promise<unknown> {
+  const properties = {
+    delivery_info: { exchange: '', routing_key: 'celery' },
+    body_encoding: 'base64',
+    delivery_tag: message.headers['id'],
+  };
+  const text = encodeEnvelope({ ...message, contentEncoding: 'binary', properties });
+  return client.broker.command('LPUSH', 'celery', text);
+}
 
 const nest = (levels: number): unknown => Array.from({ length: levels }).reduce((inner) => [inner], 1);
 
@@ -40,14 +51,11 @@ test.each([
   ['a pickle', 'x-python-serialize', () => `\x80\x04](${'}'.repeat(9e6)}e.`, TOO_LARGE],
 ])('%s becomes a dead letter, and the task beside it goes on', async (id, type, content, reason) => {
   const neighbor = await client.sendTask('waits');
-  const message = encodeEnvelope({
+  await push({
     body: deflateSync(Buffer.from(content(), 'latin1')).toString('base64'),
     contentType: `application/${type}`,
-    contentEncoding: 'binary',
-    headers: { lang: 'py', task: 'early', id, compression: 'application/x-gzip' },
-    properties: { delivery_info: { exchange: '', routing_key: 'celery' }, body_encoding: 'base64', delivery_tag: id },
+    headers: { task: 'early', id, compression: 'application/x-gzip' },
   });
-  await client.broker.command('LPUSH', 'celery', message);
   await until('a dead letter', async () => (await client.deadLetters.list()).length > 0);
   expect(await client.deadLetters.list()).toMatchObject([{ taskId: id, reason: expect.stringContaining(reason) }]);
   // As in Celery, invalid content leaves no result.
@@ -102,4 +110,18 @@ test('the deepest header that a sender accepts is read, and a job with deeper me
   const creating = jobs.createJob('early', { args: [[]], jobId: 'deep', metadata: { deep: nest(98) } });
   await expect(creating).rejects.toThrow('nested more than 98 levels');
   expect(await jobs.findJob('deep')).toBeNull();
+});
+
+test.each([
+  ['an unregistered task', 'missing', 'json', 'Received unregistered task'],
+  ['a refused content type', 'early', 'x-other', 'is not in accept_content'],
+  ['invalid content', 'early', 'x-msgpack', 'invalid msgpack'],
+])('the log of %s leaves its arguments to the dead letter', async (id, task, type, line) => {
+  const body = Buffer.from('[["hunter2"], {}, {}]').toString('base64');
+  const from = worker.output().length;
+  await push({ body, contentType: `application/${type}`, headers: { task, id, argsrepr: "('hunter2',)" } });
+  await until('a dead letter', async () => (await client.deadLetters.discard('all')).length > 0);
+  await until('the line is logged', () => worker.output().includes(line, from));
+  expect(worker.output()).not.toContain(body);
+  expect(worker.output()).not.toContain('hunter2');
 });

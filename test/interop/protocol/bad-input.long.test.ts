@@ -114,7 +114,7 @@ describe('invalid messages', () => {
       .slice(from)
       .split('\n')
       .filter((line) => PROBLEM.test(line));
-    expect(problems).toEqual([expect.stringContaining(sentences.unknownMessage('').split('\n')[0] as string)]);
+    expect(problems).toEqual([expect.stringContaining(sentences.unknownMessage.split('\n')[0] as string)]);
   });
 });
 

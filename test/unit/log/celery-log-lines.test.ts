@@ -30,19 +30,12 @@ test('a traceback is logged on separate lines after the log message', () => {
   );
 });
 
-test("the log line for an unregistered task uses Celery's wording and gives the body size", () => {
-  const text = sentences.unknownTask('no.such', Buffer.from('[[], {}, {}]'), '{}');
-  expect(text).toContain("Received unregistered task of type 'no.such'.\nThe message is kept as a dead letter");
-  expect(text).toContain('body: [[], {}, {}] (12b)\nheaders: {}');
+test("the log line for an unregistered task uses Celery's wording", () => {
+  expect(sentences.unknownTask('no.such')).toContain(
+    "Received unregistered task of type 'no.such'.\nThe message is kept as a dead letter",
+  );
 });
 
-test('a logged body is truncated to 1024 characters, with control characters escaped', () => {
-  const text = sentences.decodeError('bad', `\x1b]0;title\x07${'x'.repeat(5_000)}`);
-  expect(text).toContain('body: \\x1b]0;title\\x07xxx');
-  expect(text.length).toBeLessThan(1_200);
-  expect(text).toMatch(/\.\.\. \(5010b\)$/);
-});
-
-test('logging a body with invalid UTF-8 does not throw', () => {
-  expect(sentences.decodeError('bad', new Uint8Array([255, 254]))).toMatch(/\(2b\)$/);
+test('the control characters of a logged reason are escaped', () => {
+  expect(sentences.decodeError('\x1b]0;title\x07')).toContain('body: \\x1b]0;title\\x07\n');
 });
