@@ -3,7 +3,7 @@ import { isAscii } from 'node:buffer';
 import { decodeUtf8 } from '../values/bytes.ts';
 import { DecodeMemory, Size } from '../values/decode-memory.ts';
 import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
-import { DecodeLimitError } from '../values/unsupported-value.ts';
+import { UnsupportedValueError } from '../values/unsupported-value.ts';
 
 /** The value of a shorter text takes at most 8 MiB, and its depth is checked after parsing. */
 const MIN_CHECKED_LENGTH = 256 * 1024;
@@ -44,7 +44,7 @@ export function parsableJson(data: Uint8Array | string): string {
     else if (code === CLOSE_ARRAY || code === CLOSE_OBJECT) depth -= 1;
     else if (code === OPEN_ARRAY || code === OPEN_OBJECT) {
       depth += 1;
-      if (depth > MAX_READ_DEPTH) throw new DecodeLimitError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
+      if (depth > MAX_READ_DEPTH) throw new UnsupportedValueError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
       isMember = false;
       memory.reserve(code === OPEN_OBJECT && text.charCodeAt(at + 1) === QUOTE ? RECORD_BYTES : Size.list);
     }

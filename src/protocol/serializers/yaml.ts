@@ -14,7 +14,7 @@ import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
 import { formatNumber } from '../values/python-number.ts';
 import { DateTime, PlainDate } from '../values/typed-values.ts';
-import { DecodeLimitError } from '../values/unsupported-value.ts';
+import { UnsupportedValueError } from '../values/unsupported-value.ts';
 import { constructScalar, resolvePlain, type ScalarTag } from './yaml-scalar.ts';
 
 /**
@@ -92,7 +92,7 @@ function checkSize(text: string): void {
     // This mark only announces the next piece.
     if (lexeme !== CST.SCALAR) memory.reserve(BYTES_PER_LEXEME[lexeme.trim() === '' ? 'blank' : 'other']);
     if (lexeme === CST.SCALAR || /^["'[{]/u.test(lexeme)) nodes += 1;
-    if (nodes > MAX_EXPANDED_NODES) throw new DecodeLimitError(`YAML has more than ${MAX_EXPANDED_NODES} nodes`);
+    if (nodes > MAX_EXPANDED_NODES) throw new UnsupportedValueError(`YAML has more than ${MAX_EXPANDED_NODES} nodes`);
   }
 }
 

@@ -3,7 +3,7 @@
  * few kilobytes could otherwise end the process, with every task that runs in it.
  */
 import { maxParsableBytes } from '../../util/system/heap.ts';
-import { DecodeLimitError } from './unsupported-value.ts';
+import { UnsupportedValueError } from './unsupported-value.ts';
 
 const MIB = 2 ** 20;
 /** Every heap has room for this much, so an ordinary message never reads the heap's statistics. */
@@ -25,7 +25,7 @@ export class DecodeMemory {
     if (this.#needed <= ALWAYS_FREE) return;
     this.#limit ??= TIMES_PARSABLE * maxParsableBytes();
     if (this.#needed <= this.#limit) return;
-    throw new DecodeLimitError(
+    throw new UnsupportedValueError(
       `decoding it needs more than the ${Math.round(this.#limit / MIB)} MiB that this heap has for it. Send less data, or give the process a larger heap`,
     );
   }

@@ -20,7 +20,7 @@ import type { Envelope } from '../../protocol/envelope.ts';
 import { scanElements, skipSpace } from '../../protocol/serializers/json-scan.ts';
 import { isAccepted } from '../../protocol/serializers/serializers.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
-import { DecodeLimitError, UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
+import { UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
 import {
   isProtocol1Body,
   isTaskMessage,
@@ -59,8 +59,8 @@ export interface ReceiverOptions {
   readonly strategyOf: (name: string) => Strategy | undefined;
   /** Handles an unregistered task: leaves it to another worker, or fails it and dead-letters its message. */
   readonly rejectUnknown: (delivery: Delivery, task: TaskIdentity, error: NotRegisteredError) => Promise<void>;
-  /** Fails a task whose content is too large to decode, and dead-letters its message. */
-  readonly failRefused: (delivery: Delivery, task: TaskIdentity, error: DecodeLimitError) => Promise<void>;
+  /** Fails a task whose content this process cannot hold, and dead-letters its message. */
+  readonly failRefused: (delivery: Delivery, task: TaskIdentity, error: UnsupportedValueError) => Promise<void>;
   /** Requeues a message for a Python worker. Resolves to false if Python does not consume its queue. */
   readonly leaveToPython: (delivery: Delivery) => Promise<boolean>;
 }
@@ -204,17 +204,17 @@ export class Receiver {
     emitRejected(delivery, error, logger);
   }
 
-  /** A task that is only too large is a valid call, whose caller waits for an outcome. */
+  /** A task with an unknown type or too much data is still a valid call, whose caller waits for an outcome. */
   async #quarantine(delivery: Delivery, error: unknown): Promise<void> {
     try {
       // In protocol 1, the id is inside the content.
-      if (error instanceof DecodeLimitError && isTaskMessage(delivery.decode())) await this.#fail(delivery, error);
+      if (error instanceof UnsupportedValueError && isTaskMessage(delivery.decode())) await this.#fail(delivery, error);
     } finally {
       if (!delivery.isSettled) await delivery.deadLetter(errorMessage(error));
     }
   }
 
-  #fail(delivery: Delivery, error: DecodeLimitError): Promise<void> {
+  #fail(delivery: Delivery, error: UnsupportedValueError): Promise<void> {
     const envelope = delivery.decode();
     const { id, task, group, groupIndex, parentId } = readHeaders(envelope);
     const readEmbed = async (): Promise<TaskEmbed | null> => (await this.readWithoutArguments(envelope))?.embed ?? null;

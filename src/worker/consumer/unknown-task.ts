@@ -1,7 +1,7 @@
 /**
- * Handles a task that is not registered, or too large to decode: stores a failure, fails its chain or chord, and keeps the
- * message as a dead letter. Counterpart: on_unknown_task in celery/worker/consumer/consumer.py, 5.6.3, which drops the
- * message.
+ * Handles a task that is not registered, or whose arguments this process cannot hold: stores a failure, fails its chain or
+ * chord, and keeps the message as a dead letter. Counterpart: on_unknown_task in celery/worker/consumer/consumer.py,
+ * 5.6.3, which drops the message.
  */
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { NotRegisteredError } from '../../errors.ts';

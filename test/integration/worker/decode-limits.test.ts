@@ -48,6 +48,8 @@ test.each([
   ['YAML', 'x-yaml', () => '- 1\n'.repeat(1.1e6), TOO_LARGE],
   ['YAML of errors', 'x-yaml', () => `a: 1\n${']'.repeat(3e5)}`, 'invalid YAML'],
   ['msgpack', 'x-msgpack', () => `\xdd${NINE_MILLION}${'\x80'.repeat(9e6)}`, TOO_LARGE],
+  ['a pickled class', 'x-python-serialize', () => '\x80\x02cshop\nOrder\n)\x81.', 'contains the class "shop.Order"'],
+  ['an unknown type', 'json', () => '[[{"__type__": "money", "__value__": 1}], {}, {}]', 'unknown __type__ "money"'],
   ['a pickle', 'x-python-serialize', () => `\x80\x04](${'}'.repeat(9e6)}e.`, TOO_LARGE],
 ])('%s becomes a dead letter, and the task beside it goes on', async (id, type, content, reason) => {
   const neighbor = await client.sendTask('waits');
@@ -76,6 +78,13 @@ test('a refused task fails its chain', async () => {
   await expect(last.get(WAIT)).rejects.toThrow(TOO_LARGE);
   await until('a dead letter', async () => (await client.deadLetters.discard('all')).length > 0);
   expect((await last.meta()).status).toBe('FAILURE');
+});
+
+test('a task with an unknown type fails its chain', async () => {
+  const first = client.signature('early', { args: [{ __type__: 'money', __value__: 1 }] });
+  const last = await chain(first, client.signature('early')).applyAsync();
+  await expect(last.get({ ...WAIT, followParents: false })).rejects.toThrow('unknown __type__ "money"');
+  await until('a dead letter', async () => (await client.deadLetters.discard('all')).length > 0);
 });
 
 test('small rows count as little as they take', () => {
