@@ -2,6 +2,7 @@
  * Reports the scopes, spans and errors of tasks to Sentry. Headers, tags and span attributes use the same names as
  * Python's SDK, so that tasks in both languages look the same. Counterpart: sentry_sdk/integrations/celery, 3.1.0.
  */
+import type { Breadcrumb, Event } from '@sentry/node';
 import type { Config } from '../config/config.ts';
 import { forwarded } from '../protocol/forwarding.ts';
 import { Tuple } from '../protocol/values/python-repr.ts';
@@ -137,6 +138,7 @@ export class SentryInstrument implements Instrument {
       const { id, isEager } = task.request;
       if (!isEager) scope.clearBreadcrumbs();
       markAsDistinct(scope);
+      scope.addEventProcessor(maskedEvent);
       scope.setTransactionName(task.name);
       scope.setTag('celery_task_id', id);
       scope.setExtra('celery-job', { task_name: task.name, ...this.#shownArguments(task) });
@@ -180,6 +182,14 @@ export class SentryInstrument implements Instrument {
       captureContext: GROUPED_BY_TASK.has(excType) ? { fingerprint: ['celery', excType, task.name] } : {},
     });
   }
+}
+
+/** Masks the parts that do not pass `#capture`: a run's console lines and requests, and what its code captures itself. */
+function maskedEvent(event: Event): Event {
+  for (const thrown of event.exception?.values ?? []) thrown.value &&= withoutCredentials(thrown.value);
+  event.message &&= withoutCredentials(event.message);
+  if (event.breadcrumbs) event.breadcrumbs = withoutCredentials(event.breadcrumbs) as Breadcrumb[];
+  return event;
 }
 
 function attributesOf({ request }: TaskContext): Record<string, string | number> {

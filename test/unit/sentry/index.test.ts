@@ -1,3 +1,4 @@
+import { format } from 'node:util';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import * as Sentry from '@sentry/node';
 import { Celeriac } from '../../../src/index.ts';
@@ -78,4 +79,33 @@ test('an event has neither credentials nor the arguments that their sender has h
     { task_name: 'pay', args: ['4111', '********'], kwargs: {} },
   ]);
   expect(events[0]?.exception?.values?.[0]?.value).toBe('4 digits with password=********');
+});
+
+test("a run's breadcrumbs, and the events that its code captures, have no credentials", async () => {
+  const events: Sentry.ErrorEvent[] = [];
+  Sentry.init({
+    dsn: 'http://key@127.0.0.1/1',
+    transport: () => ({ send: async () => ({}), flush: async () => true }),
+    beforeSend: (event) => (events.push(event), null),
+    defaultIntegrations: false,
+    enableRuntimeChannelInjection: false,
+    integrations: [celeryIntegration()],
+  });
+  const login = { user: 'ann', password: 'hunter2' };
+  const sync = new Celeriac('shop').task('sync', () => {
+    Sentry.addBreadcrumb({ category: 'console', message: format(login), data: { arguments: [login] } });
+    Sentry.addBreadcrumb({ category: 'http', data: { 'http.query': '?page=2&access_token=hunter2' } });
+    Sentry.captureException(new Error('no reply from postgres://ann:hunter2@db/shop'));
+    Sentry.captureMessage('refused: password=hunter2');
+    throw new Error('failed');
+  });
+  await sync.apply();
+  await Sentry.close();
+  expect(events).toHaveLength(3);
+  expect(JSON.stringify(events)).not.toContain('hunter2');
+  expect(events[2]?.breadcrumbs).toMatchObject([
+    { message: "{ user: 'ann', password: '********' }", data: { arguments: [{ user: 'ann', password: '********' }] } },
+    { data: { 'http.query': '?page=2&access_token=********' } },
+  ]);
+  expect(login.password).toBe('hunter2');
 });
