@@ -1,13 +1,16 @@
 /** Checks the filters that callers pass, because a part that is ignored selects more than the caller has chosen. */
 import { InputError } from '../../errors.ts';
 
-/** A field takes one value, a list, or one of some names. An `option` selects nothing, and is not checked. */
-type Field = 'one' | 'list' | 'option' | readonly string[];
+/**
+ * A field takes one value, a list, or one of some names. An `option` selects nothing, and is not checked. An `owner` is one
+ * value that must not be undefined, because `{ userId: session.userId }` would show a stranger everybody's data.
+ */
+type Field = 'one' | 'owner' | 'list' | 'option' | readonly string[];
 
 export type FilterFields<Filter> = Readonly<Record<keyof Filter, Field>>;
 
 /**
- * Accepts an omitted filter, and fields that are undefined.
+ * Accepts an omitted filter, and undefined fields other than an owner.
  * @throws TypeError if the filter is not an object, or has an unknown field.
  * @throws InputError if a value is empty, or is not of the field's kind.
  */
@@ -17,7 +20,7 @@ export function checkFilter<Filter>(method: string, filter: Filter | undefined, 
   // A list, a Map, a promise and URLSearchParams would all pass for a filter without fields.
   if (Object.prototype.toString.call(filter) !== '[object Object]') throw new TypeError(advice);
   for (const [path, value] of Object.entries(filter as object)) {
-    if (value === undefined) continue;
+    if (value === undefined && fields[path as keyof Filter] !== 'owner') continue;
     if (!Object.hasOwn(fields, path)) throw new TypeError(`unknown filter "${path}": ${advice}`);
     const message = problemOf(value, fields[path as keyof Filter]);
     if (message !== null) throw new InputError(`the filter ${path} of ${method}() ${message}`, [{ path, message }]);
@@ -37,8 +40,8 @@ export function checkSelection<Filter>(method: string, filter: Filter, fields: F
 function problemOf(value: unknown, field: Field): string | null {
   if (field === 'option') return null;
   if (field === 'list') return Array.isArray(value) ? null : 'must be a list';
-  if (field !== 'one') return field.includes(value as string) ? null : `must be one of ${field.join(', ')}`;
+  if (typeof field !== 'string') return field.includes(value as string) ? null : `must be one of ${field.join(', ')}`;
   if (Array.isArray(value)) return 'must be one value, not a list';
   if (Number.isNaN(value instanceof Date ? value.getTime() : value)) return 'is not a valid time or number';
-  return value === null || value === '' ? 'is empty. Give it a value. Omit it only to select all values' : null;
+  return (value ?? '') === '' ? 'is empty. Give it a value. Omit it only to select all values' : null;
 }

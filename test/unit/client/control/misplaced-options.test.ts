@@ -57,6 +57,7 @@ test.each<[keyof typeof parts, string, unknown[], string]>([
   ['deadLetters', 'discard', [{ queue: '' }], 'is empty'],
   ['deadLetters', 'requeue', [undefined], "a list of ids, { queue } or 'all'"],
   ['jobs', 'listJobs', [{ user_id: 'ann' }], 'unknown filter "user_id"'],
+  ['jobs', 'listJobs', [{ userId: undefined, limit: 5 }], 'the filter userId of listJobs() is empty'],
   ['jobs', 'listJobs', ['ann'], 'takes one object'],
   ['jobs', 'listJobs', [{ userId: null }], 'is empty'],
   ['jobs', 'listJobs', [{ status: 'FAILURE' }], 'must be one of pending'],
