@@ -105,25 +105,14 @@ test('iterate(10) throws a TypeError instead of waiting forever', async () => {
   );
 });
 
-test('the app logs a warning if settings are passed instead of its name', () => {
-  const lines: string[] = [];
-  const named = new Celeriac({ brokerUrl: 'redis://localhost:1/0' } as never);
-  named.configure({ logger: keepingLogger(lines) });
-  expect(named.config.brokerUrl).not.toContain(':1/');
-  expect(lines).toEqual([
-    expect.stringMatching(/^WARNING Settings come after the app's name, and are ignored before it/),
-  ]);
-});
-
-test('the app logs a warning, without the URL, if a URL is passed as its name', () => {
-  const lines: string[] = [];
-  const named = new Celeriac('redis://:secret@localhost:1/0');
-  named.configure({ logger: keepingLogger(lines) });
-  expect(named.config).toBe(named.config);
-  expect(lines).toEqual([
-    "WARNING A URL is the app's name, not its broker: new Celeriac('shop', { brokerUrl: 'redis://...' })",
-  ]);
-});
+test.each([{ brokerUrl: 'redis://localhost:1/0' }, 'redis://:secret@localhost:1/0'])(
+  'an app refuses %j as its name',
+  (name) => {
+    expect(() => new Celeriac(name as never)).toThrow(
+      new TypeError("The app's name comes before its settings: new Celeriac('shop', { brokerUrl: 'redis://...' })"),
+    );
+  },
+);
 
 test.each(['maxRetries', 'max_retries'])("the hint for %s in a call names the task's option", async (name) => {
   await expect(app.sendTask('hook', { [name]: 3 })).rejects.toThrow(
@@ -137,12 +126,10 @@ test('a signature refuses debounce, and says where to pass it', () => {
   );
 });
 
-test('settings that are passed to app.configure() get a warning, because they are ignored', () => {
-  const lines: string[] = [];
+test('app.configure() refuses settings', () => {
   const app = new Celeriac('shop');
-  app.configure({ logger: keepingLogger(lines), cli: {}, env: {} });
-  app.configure({ broker_url: 'redis://broker.invalid' } as never);
-  expect(lines).toEqual([
-    expect.stringMatching(/^WARNING app\.configure\(\) .* ignores broker_url: pass settings to/u),
-  ]);
+  app.configure({ logger: keepingLogger(), cli: {}, env: {} });
+  expect(() => app.configure({ broker_url: 'redis://broker.invalid' } as never)).toThrow(
+    /^app\.configure\(\) .* not broker_url: pass settings to/u,
+  );
 });
