@@ -8,13 +8,13 @@ import type { TaskRequest } from './request.ts';
  */
 export interface TaskLogger {
   /** Logs details that help to find a fault. */
-  debug(message: unknown, fields?: unknown): void;
+  debug(this: void, message: unknown, fields?: unknown): void;
   /** Logs a normal event. */
-  info(message: unknown, fields?: unknown): void;
+  info(this: void, message: unknown, fields?: unknown): void;
   /** Logs something unexpected that does not stop the work. */
-  warn(message: unknown, fields?: unknown): void;
+  warn(this: void, message: unknown, fields?: unknown): void;
   /** Logs a failure of one operation. */
-  error(message: unknown, fields?: unknown): void;
+  error(this: void, message: unknown, fields?: unknown): void;
 }
 
 /**
