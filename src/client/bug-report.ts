@@ -2,6 +2,8 @@
 import { arch, platform, release } from 'node:os';
 import { brokerSettings } from '../broker/base/settings.ts';
 import { censor } from '../config/config.ts';
+import { STARS } from '../util/values/masked-text.ts';
+import { isObjectNotArray } from '../util/values/objects.ts';
 import { maskUrl } from '../util/values/masked-url.ts';
 import { packageVersion } from '../util/system/package-version.ts';
 import type { CoreApp } from './app.ts';
@@ -42,9 +44,20 @@ export function bugReportFacts(app: CoreApp): Facts {
     transport: brokerSettings(config, 'read').target.displayUrl,
     results: config.resultBackend === null ? 'disabled' : maskUrl(config.resultBackend, config.celeriacSecretNames),
     tasks: app.registry.names(),
-    settings: censor(config),
+    settings: withoutBeatArguments(censor(config)),
     warnings: config.warnings,
   };
+}
+
+/** A positional argument has no name that could mark it as a secret. */
+function withoutBeatArguments(settings: Record<string, unknown>): Record<string, unknown> {
+  const { beat_schedule: schedule } = settings;
+  if (!isObjectNotArray(schedule)) return settings;
+  const entries = Object.entries(schedule).map(([name, entry]) => [
+    name,
+    isObjectNotArray(entry) && 'args' in entry ? { ...entry, args: STARS } : entry,
+  ]);
+  return { ...settings, beat_schedule: Object.fromEntries(entries) };
 }
 
 function asText({ software, platform: system, app, transport, results, tasks, settings, warnings }: Facts): string {
