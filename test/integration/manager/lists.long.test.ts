@@ -151,3 +151,15 @@ test('jobs can be listed by task name, including jobs of format 1', async () => 
   await until('the other to be found', async () => (await listed({ taskName: 'reports.new' }, 1)).length === 2);
   expect(await listed({ taskName: 'reports.new', jobType: 'none' }, 1)).toEqual([]);
 });
+
+test('a job that 1.4.6 indexed without its user, who is a UUID, is listed for that user', async () => {
+  const userId = '12345678-1234-5678-1234-567812345678';
+  const user = { __type__: 'uuid', __value__: { hex: userId.replaceAll('-', '') } };
+  await port.command('SET', store.keys.meta('by-uuid'), JSON.stringify({ user_id: null, metadata: { user_id: user } }));
+  await store.index.put([{ ...entry('by-uuid', 1000), userId: null }]);
+  expect(await listed({ userId }, 1)).toEqual([]);
+  await manager.close();
+  await port.command('DEL', store.keys.index('has-tasks'));
+  await manager.start();
+  await until('the job to be listed', async () => (await listed({ userId }, 1)).includes('by-uuid'));
+});
