@@ -65,13 +65,19 @@ export class JobSender {
   }
 
   /**
-   * Sends a job's message if the process that created the job failed or crashed before sending it. Does nothing if the
+   * Sends a job's message if the process that created or requeued the job failed or crashed before sending it. Does nothing if the
    * job was already sent, or if another process may still be sending it.
    */
   async ensureSent(id: string): Promise<void> {
     const store = this.#store;
     await this.#sending.get(id)?.catch(() => undefined);
     const { record, meta } = await store.readOne(id);
+    if (record?.deadLetter != null) {
+      if (Date.now() - (record.requeuedAtMs ?? 0) <= SENDING_MS) return;
+      // A dead letter is deleted with its send, so it cannot be sent twice.
+      await this.#app.deadLetters.requeue([record.deadLetter]);
+      return store.setRecord(id, { deadLetter: '' });
+    }
     const createdMs = parseTimestamp(meta?.created_at);
     const isLate = this.#failed.has(id) || (createdMs !== null && Date.now() - createdMs > SENDING_MS);
     if (!isLate || record === null || record.isSent || record.startedAt !== null || record.shelvedAt !== null) return;

@@ -101,7 +101,7 @@ export interface Job {
   readonly isPauseFinal?: true;
   /** Node name of the worker that is running the job. */
   readonly worker: string | null;
-  /** False if the process that created the job has not sent its message yet, or crashed before sending it. @internal */
+  /** False if the process that created or requeued the job has not sent its message yet, or crashed before sending it. @internal */
   readonly isSent: boolean;
   /** False while a manager of 1.4.6 has only named the job in `resumedAs`, which may then not exist. @internal */
   readonly isResumeSent: boolean;
@@ -168,7 +168,7 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
     isPauseRequested,
     ...(isPauseRequested && !canWithdrawPause(stored) && { isPauseFinal: true }),
     worker: status === 'running' ? (record?.worker ?? null) : null,
-    isSent: record?.isSent ?? true,
+    isSent: record === null || (record.isSent && record.deadLetter === null),
     isResumeSent: record?.isResumeSent === true,
     isLost: isLost(facts, status),
     isStopping: status === 'cancelled' && facts.isStarted,

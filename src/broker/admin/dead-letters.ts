@@ -169,7 +169,7 @@ export class DeadLetters {
    * Sends dead letters back to the queues they came from. Sending the message and deleting the dead letter is atomic,
    * so a message is never lost or duplicated. A message that still cannot run becomes a dead letter again. For a task
    * with the `unique` option, the original send time is removed, so it counts as a new call. As after a rerun, a
-   * failed task and the rest of its chain are PENDING again.
+   * failed task and the rest of its chain are PENDING again, and a failed job is `pending`.
    *
    * @returns the ids of the requeued dead letters. The others no longer existed, or have a warning in the log: they were
    * left in place because their queue is unknown, or discarded because their job has been resumed or restarted.

@@ -93,6 +93,12 @@ export const RESTART = defineScript({
   reply: isDone,
 });
 
+export const REQUEUE = defineScript({
+  file: 'features/jobs/store/lua/job-requeue.lua',
+  call: (keys: JobKeys, action: Action, fields: readonly string[]) => callOf(keys, action, fields),
+  reply: isDone,
+});
+
 export const FAIL = defineScript({
   file: 'features/jobs/store/lua/job-fail.lua',
   call: (keys: JobKeys, action: Action) => callOf(keys, action),

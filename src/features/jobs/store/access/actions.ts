@@ -7,14 +7,14 @@ import type { StoredMetas } from '../../../../backend/backend.ts';
 import { IllegalStateError, TaskRevokedError } from '../../../../errors.ts';
 import { toWireException, type WireException } from '../../../../protocol/exceptions.ts';
 import type { ResultRecord, TaskMeta } from '../../../../protocol/result-meta.ts';
-import { FAILURE, READY_STATES, REVOKED, SUCCESS } from '../../../../protocol/states.ts';
+import { FAILURE, PENDING, READY_STATES, REVOKED, SUCCESS } from '../../../../protocol/states.ts';
 import type { RedisPort } from '../../../../redis/base/port.ts';
 import { writeCheckpoint } from '../format/checkpoint-format.ts';
 import type { JobKeys } from '../format/keys.ts';
 import { isCancelled, nowIso, withoutExpiry, type JobMeta } from '../format/meta.ts';
 import { writeMessage, writeRecord, type MessageRecord, type RecordChanges } from '../format/record.ts';
 import { PAUSED, type JobStatus } from '../format/status.ts';
-import { CANCEL, FAIL, INSPECT, PAUSE, RESTART, RESUME, SHELVE, UNPAUSE } from './action-scripts.ts';
+import { CANCEL, FAIL, INSPECT, PAUSE, REQUEUE, RESTART, RESUME, SHELVE, UNPAUSE } from './action-scripts.ts';
 import type { Action, Successor, Versions } from './action-scripts.ts';
 import { indexEntry } from './job-index.ts';
 import { parseSnapshot, type JobSnapshot } from './known-job.ts';
@@ -125,6 +125,16 @@ export class JobActions {
   /** Creates the job that runs a finished job again. */
   restart(job: InspectedJob, next: NewJob): Promise<boolean> {
     return RESTART.run(this.#redis, this.#keys, this.#action(job, undefined, null), next);
+  }
+
+  /** Makes a failed job pending. The caller must then send its dead letter, and a manager does that if the caller dies. */
+  requeue(job: InspectedJob, deadLetter: string): Promise<boolean> {
+    const { id } = job.stored;
+    const meta = { ...metaOf(this.#keys, id, job.known), status: 'pending', completed_at: null };
+    const { redis, encode } = this.#metas.writer();
+    const state = encode({ taskId: id, state: PENDING, result: null, traceback: null, children: [], dateDone: null });
+    const fields = writeRecord({ deadLetter, requeuedAtMs: Date.now() });
+    return REQUEUE.run(redis, this.#keys, { ...this.#action(job, meta, 'pending'), state }, fields);
   }
 
   /**
