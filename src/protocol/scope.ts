@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Config } from '../config/config.ts';
+import { isPlainObject } from '../util/values/objects.ts';
 import { dumps, loads } from './serializers/json.ts';
 import { joinedHeaders } from './task-message.ts';
 import { Decimal, Uuid } from './values/typed-values.ts';
@@ -18,8 +19,11 @@ const MAX_TEXT_LENGTH = 128;
 
 /** Returns a header's value, even if the sender has nested it. Returns undefined if it is missing or null. */
 export function headerValue(headers: Headers | undefined, name: string): unknown {
-  const all = joinedHeaders(headers ?? {});
-  return Object.hasOwn(all, name) ? (all[name] ?? undefined) : undefined;
+  if (headers === undefined) return undefined;
+  // Every task passes here, so this does without the copy that `joinedHeaders` makes.
+  const nested = headers['headers'];
+  const holder = isPlainObject(nested) && !Object.hasOwn(headers, name) ? nested : headers;
+  return Object.hasOwn(holder, name) ? (holder[name] ?? undefined) : undefined;
 }
 
 /** Returns true if a message names its scope. A header that is null counts, because it says "no tenant". */

@@ -79,8 +79,15 @@ function isAsInPython(value: unknown, levels: number): boolean {
   if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER && !Object.is(value, -0);
   if (typeof value !== 'object' || value === null) return true;
   if (levels === 0) throw new DecodeError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
-  const items: unknown[] = Array.isArray(value) ? value : Object.values(value);
-  return items.every((item) => typeof item === 'string' || isAsInPython(item, levels - 1));
+  // An iterator or `Object.values` would allocate half as much as the parser has. V8 drops this form of the check for own keys.
+  if (Array.isArray(value)) {
+    for (let at = 0; at < value.length; at += 1) if (!isAsInPython(value[at], levels - 1)) return false;
+  } else {
+    const record = value as Record<string, unknown>;
+    for (const key in record)
+      if (Object.prototype.hasOwnProperty.call(record, key) && !isAsInPython(record[key], levels - 1)) return false;
+  }
+  return true;
 }
 
 const output = new JsonOutput();
@@ -93,9 +100,18 @@ const output = new JsonOutput();
  * and cycles
  */
 export function dumps(value: unknown): string {
+  return collect(encode, value);
+}
+
+/** Like `dumps`, for a record of the package around a user's value. An error's path and the depth start at that value. */
+export function dumpsWrapper(record: Readonly<Record<string, unknown>>): string {
+  return collect(encodeRecord, record);
+}
+
+function collect<Value>(write: (value: Value, ancestors: object[]) => void, value: Value): string {
   const ancestors: object[] = [];
   try {
-    return output.collect(() => encode(value, ancestors));
+    return output.collect(() => write(value, ancestors));
   } catch (error) {
     throw toEncodeError(error, ancestors);
   }

@@ -21,6 +21,7 @@ test.each<[Headers, Headers]>([
   [{ a: new Uuid(ID) }, { a: ID }],
   [{ a: null }, {}],
   [{ headers: { a: 'x' } }, { a: 'x' }],
+  [{ headers: { a: 'x', b: 'x' }, a: 'y', b: null }, { a: 'y' }],
 ])('%j and %j are the same scope', (one, other) => {
   expect(scopedKey(config, one, '')).toBe(scopedKey(config, other, ''));
 });
