@@ -5,10 +5,10 @@
 import { MAX_CHUNK, MAX_CHUNK_BYTES, type Demand } from './demand.ts';
 
 /**
- * Smaller chunks gain nothing. Much larger ones arrive faster than 100 slots start them, and then live
- * long enough in the prefetch buffer to reach V8's old generation.
+ * Each chunk costs two writes to the socket and their replies. Much larger ones arrive faster than 100 slots start them, and then
+ * live long enough in the prefetch buffer to reach V8's old generation.
  */
-const CHUNK = 64;
+const CHUNK = 128;
 /** Bounds the round trips of a large fetch, which matters if Redis is far away. */
 const MAX_CHUNKS = 8;
 

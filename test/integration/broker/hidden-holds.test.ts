@@ -149,3 +149,10 @@ test('a malformed entry among the messages whose ETA is due becomes a dead lette
   expect(await deadLetters()).toMatchObject([{ queue: 'celery', message: Buffer.from('{"body": ') }]);
   expect(deliveries.map(({ field }) => field)).toEqual(['b']);
 });
+
+test('a message is held under its delivery tag, even if an earlier name also ends in _tag', async () => {
+  await redis.command('LPUSH', 'celery', envelope({ headers: { release_tag: 'other' } }, { delivery_tag: 'own' }));
+  const { deliveries } = await start();
+  await until('delivered', () => deliveries.length === 1);
+  expect(await redis.command('HKEYS', keys.unacked)).toEqual(['own']);
+});
