@@ -144,6 +144,11 @@ export class Delivery {
     return this.#envelope ?? decodeEnvelope(this.raw);
   }
 
+  /** Frees the decoded envelope, which is about as large as `raw`. Each later `decode` parses the message again. */
+  dropEnvelope(): void {
+    this.#envelope = undefined;
+  }
+
   /** Records that a later debounced call has overwritten the message in Redis. */
   replaceMessage(raw: string, envelope: Envelope): void {
     this.raw = raw;

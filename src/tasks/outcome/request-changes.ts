@@ -19,20 +19,24 @@ import type { TaskLogger } from './task-logger.ts';
 export const DROPPABLE_LINKS = ['chain', 'callbacks', 'errbacks'] as const;
 const LINKS = [...DROPPABLE_LINKS, 'chord'] as const;
 
-type Field = (typeof LINKS)[number] | 'headers';
+type Link = (typeof LINKS)[number];
 
 export interface RequestChanges {
   readonly embed: Partial<TaskEmbed>;
   readonly headers: Record<string, unknown> | undefined;
 }
 
-/** A property of the run's context, because the entries of a WeakMap would be promoted to V8's old generation. */
-const WATCH = Symbol.for('celeriac.requestWatch');
+type HasChanged = (current: unknown) => boolean;
+
+/** Properties of the run's context, because the entries of a WeakMap would be promoted to V8's old generation. */
+const LINKS_WATCH = Symbol.for('celeriac.linksWatch');
+const HEADERS_WATCH = Symbol.for('celeriac.headersWatch');
 
 interface Run {
   readonly request: TaskRequest;
-  /** For each field that was not empty, the test of whether it has changed. */
-  [WATCH]?: Partial<Record<Field, (current: unknown) => boolean>>;
+  /** A field that was empty has no test. */
+  [LINKS_WATCH]?: Partial<Record<Link, HasChanged>>;
+  [HEADERS_WATCH]?: HasChanged;
 }
 
 /**
@@ -43,20 +47,20 @@ interface Run {
  */
 export function watchRequest(run: Run, isShared: boolean): void {
   const { request } = run;
-  if (!isShared && !hasLinks(request) && isEmpty(request.headers)) return;
+  if (!isEmpty(request.headers)) run[HEADERS_WATCH] = watchChanges(request.headers);
+  if (!isShared && !hasLinks(request)) return;
   // In pool async these are the worker's own lists, which must stay as they are if the run has no outcome.
   request.chain &&= [...request.chain];
   request.callbacks &&= [...request.callbacks];
   request.errbacks &&= [...request.errbacks];
-  const watch: Partial<Record<Field, (current: unknown) => boolean>> = {};
+  const watch: Partial<Record<Link, HasChanged>> = {};
   for (const name of LINKS) if (request[name] !== null) watch[name] = watchChanges(request[name]);
   if (isShared) for (const name of DROPPABLE_LINKS) watch[name] ??= watchAbsentLink(request, name);
-  if (!isEmpty(request.headers)) watch.headers = watchChanges(request.headers);
-  run[WATCH] = watch;
+  run[LINKS_WATCH] = watch;
 }
 
 /** Returns a function that tells whether a link that is null has been assigned since this call, even with null. */
-function watchAbsentLink(request: TaskRequest, name: Field): () => boolean {
+function watchAbsentLink(request: TaskRequest, name: Link): () => boolean {
   let link: unknown;
   Object.defineProperty(request, name, {
     get: () => link ?? null,
@@ -69,12 +73,12 @@ function watchAbsentLink(request: TaskRequest, name: Field): () => boolean {
 }
 
 /** Returns the names of the changed fields that hold other tasks. */
-export function changedLinks({ request, [WATCH]: watch }: Run): readonly (typeof LINKS)[number][] {
+export function changedLinks({ request, [LINKS_WATCH]: watch }: Run): readonly Link[] {
   return LINKS.filter((name) => watch?.[name]?.(request[name]) ?? request[name] !== null);
 }
 
-function hasChangedHeaders({ request, [WATCH]: watch }: Run): boolean {
-  return watch?.headers?.(request.headers) ?? !isEmpty(request.headers);
+function hasChangedHeaders({ request, [HEADERS_WATCH]: hasChanged }: Run): boolean {
+  return hasChanged?.(request.headers) ?? !isEmpty(request.headers);
 }
 
 /**
@@ -83,7 +87,7 @@ function hasChangedHeaders({ request, [WATCH]: watch }: Run): boolean {
  */
 export function withRequestChanges(run: Run & { readonly logger: TaskLogger }, outcome: RunOutcome): RunOutcome {
   const { request } = run;
-  if (outcome.kind !== 'retry' && !hasLinks(request) && run[WATCH] === undefined) return outcome;
+  if (outcome.kind !== 'retry' && !hasLinks(request) && run[LINKS_WATCH] === undefined) return outcome;
   const links = changedLinks(run);
   const hasNewHeaders = outcome.kind === 'retry' && hasChangedHeaders(run);
   if (links.length === 0 && !hasNewHeaders) return outcome;

@@ -71,6 +71,16 @@ test('a task without options passes all pre-run checks synchronously', () => {
   expect(steps).toEqual(['limits', 'rate limit', 'slot']);
 });
 
+test('a request that waits for a slot keeps no decoded envelope, and its delivery can still decode one', () => {
+  const { request } = makeRequest();
+  const { delivery } = request;
+  const envelope = delivery.decode();
+  delivery.replaceMessage(delivery.raw, envelope);
+  void rig().gates.admit(request);
+  expect(delivery.decode()).not.toBe(envelope);
+  expect(delivery.decode()).toEqual(envelope);
+});
+
 test('before it runs a task, the worker checks revocation first, then expiry, then the ETA, and only then the limits', async () => {
   const { admit, state } = rig();
   const etaMs = Date.now() + 60_000;
