@@ -197,6 +197,12 @@ describe.each(POOLS)('pool %s', (title, args) => {
     expect(await run('replace')).toBe(23);
   });
 
+  test('a report of progress lists no children, unlike a custom state and the final one', async () => {
+    const parent = await send('reporting_parent');
+    expect(await parent.get({ timeout: 60 })).toEqual([0, 1]);
+    expect(await parent.children()).toHaveLength(1);
+  });
+
   test('a soft time limit is signaled to the handler, and a hard time limit ends the task', async () => {
     const [told, raised, ended] = await Promise.all([run('soft'), failed('soft_raised'), failed('hard')]);
     expect([told, raised, ended]).toEqual([

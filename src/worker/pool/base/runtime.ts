@@ -10,7 +10,7 @@ import { EncodeError } from '../../../errors.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import type { ExtendedMeta, ResultRecord } from '../../../protocol/result-meta.ts';
 import type { TaskRuntime } from '../../../tasks/context/context.ts';
-import type { TaskRequest } from '../../../tasks/outcome/request.ts';
+import { childrenToStore, type TaskRequest } from '../../../tasks/outcome/request.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import type { Feature } from '../../../client/feature.ts';
 import type { Request } from '../../request/request.ts';
@@ -39,7 +39,7 @@ export function workerRuntime({ app, features, backend, events, fence }: Runtime
         state,
         result: meta,
         traceback: null,
-        children: request.children ?? [],
+        children: childrenToStore(request, state),
       };
       if (!app.config.resultExtended) return backend().store(record);
       try {

@@ -11,7 +11,7 @@ import { CeleriacError, ERROR_CLASSES } from '../../../errors.ts';
 import type { Logger } from '../../../log.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import type { TaskRuntime } from '../../../tasks/context/context.ts';
-import type { TaskRequest } from '../../../tasks/outcome/request.ts';
+import { childrenToStore, type TaskRequest } from '../../../tasks/outcome/request.ts';
 import { deferred, type Deferred } from '../../../util/async/deferred.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
 import type { Call, CallError, CallReply } from '../wire/messages.ts';
@@ -60,7 +60,7 @@ export function childRuntime({ app, features, logger, calls, runOf }: ChildRunti
     loggerWith: (fields) => logger.child(fields),
     values: (run) => keyValueOf((method, args) => calls.make({ verb: 'value', method, args, run: Number(run ?? 0) })),
     updateState: async (request, taskId, state, meta) => {
-      const call: Call = { verb: 'state', run: runOf(request), taskId, state, children: request.children ?? [] };
+      const call: Call = { verb: 'state', run: runOf(request), taskId, state, children: childrenToStore(request, state) };
       await calls.make(call, dumps(meta));
     },
     countResultWait: (run, change) =>
