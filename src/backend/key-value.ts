@@ -52,11 +52,25 @@ export type KeyValueMethod = (typeof KEY_VALUE_METHODS)[number];
 
 type Methods = Record<KeyValueMethod, (...args: unknown[]) => Promise<unknown>>;
 
+/** Each run makes two such stores, so they share their methods. */
+class Forwarder {
+  readonly call: (method: KeyValueMethod, args: unknown[]) => Promise<unknown>;
+
+  constructor(call: Forwarder['call']) {
+    this.call = call;
+  }
+
+  static {
+    for (const method of KEY_VALUE_METHODS)
+      (this.prototype as Forwarder & Methods)[method] = function (this: Forwarder, ...args) {
+        return this.call(method, args);
+      };
+  }
+}
+
 /** Returns a store that passes each operation to `call`. */
-export function keyValueOf(call: (method: KeyValueMethod, args: unknown[]) => Promise<unknown>): KeyValue {
-  const store: Partial<Methods> = {};
-  for (const method of KEY_VALUE_METHODS) store[method] = (...args) => call(method, args);
-  return store as KeyValue;
+export function keyValueOf(call: Forwarder['call']): KeyValue {
+  return new Forwarder(call) as Forwarder & KeyValue;
 }
 
 /** Calls a method of a store by its name. */
@@ -111,7 +125,7 @@ export class MemoryKeyValue implements KeyValue {
     if (action.kind === 'write') {
       if (action.unlessFlagged === true && nothing.isFlagged) return nothing;
       if (address.unlessSet?.some((name) => fields.has(name)) === true) return nothing;
-      for (const [name, text] of Object.entries(action.fields)) fields.set(name, text);
+      for (const [name, text] of action.fields) fields.set(name, text);
       for (const name of action.drop) fields.delete(name);
       this.#hashes.set(hash, fields);
       if (call !== ANY_CALL) this.#owners.set(hash, call);

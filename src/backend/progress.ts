@@ -32,6 +32,8 @@ export interface ProgressAddress {
   readonly version?: readonly [field: string, number: number] | undefined;
 }
 
+export type Field = readonly [name: string, text: string];
+
 export type ProgressAction =
   | { readonly kind: 'read'; readonly withFields: boolean }
   /** Reads only these fields. */
@@ -41,7 +43,7 @@ export type ProgressAction =
       readonly checkpoint: string;
       /** If true, an existing checkpoint is kept. */
       readonly keepsCheckpoint: boolean;
-      readonly fields: Readonly<Record<string, string>>;
+      readonly fields: readonly Field[];
       readonly drop: readonly string[];
       /** The minimum TTL. A longer one stays. */
       readonly seconds: number;

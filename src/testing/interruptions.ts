@@ -71,7 +71,7 @@ export class Interruptions {
       );
     const id = randomUUID();
     const { checkpoint, fields } = await this.#progressOf(paused.id).readAll();
-    if (checkpoint !== null) await this.#progressOf(id).write(checkpoint, { fields });
+    if (checkpoint !== null) await this.#progressOf(id).write(checkpoint, { fields: Object.entries(fields) });
     await this.#progressOf(paused.id).clear();
     const data = checkpointOfRun(keys.checkpoint(id), checkpoint).data ?? undefined;
     this.#position = data === undefined ? undefined : dumps(data);

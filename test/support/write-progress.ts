@@ -7,6 +7,11 @@ export async function writeProgress(
   fields: Readonly<Record<string, string>>,
   checkpoint?: string,
 ): Promise<void> {
-  const write = { checkpoint: checkpoint ?? '{}', keepsCheckpoint: checkpoint === undefined, fields, drop: [] };
+  const write = {
+    checkpoint: checkpoint ?? '{}',
+    keepsCheckpoint: checkpoint === undefined,
+    fields: Object.entries(fields),
+    drop: [],
+  };
   await applyToProgress(values, { key, hash, call: ANY_CALL }, { kind: 'write', ...write, seconds: 86_400 });
 }

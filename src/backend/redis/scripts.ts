@@ -1,5 +1,6 @@
 /** Lua script definitions of the Redis backend. Each `.lua` file documents its keys, arguments and reply. */
 import type { RedisArgument } from '../../redis/base/port.ts';
+import { defineChunkedScript } from '../../redis/scripting/chunked-script.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
 import type { ChordEnd } from '../chords.ts';
@@ -77,13 +78,14 @@ const readProgress = reply.record({
   flat: reply.list(reply.text),
 });
 
-export const PROGRESS = defineScript({
+export const PROGRESS = defineChunkedScript({
   file: 'backend/redis/lua/progress.lua',
   // After a longer outage, another worker may have taken over the task, and saved newer progress.
   maxDelayMs: 3000,
   call: (keys: readonly string[], address: ProgressAddress, action: ProgressAction) => ({
+    subject: address.hash,
     keys,
-    args: [address.call, address.takesFront === true ? '1' : '', action.kind, ...progressArguments(address, action)],
+    args: progressArguments(address, action),
   }),
   reply: (given): StoredProgress => {
     if (!Array.isArray(given)) return { isFlagged: reply.flag(given), checkpoint: null, fields: {} };
@@ -93,15 +95,20 @@ export const PROGRESS = defineScript({
   },
 });
 
-function progressArguments({ unlessSet = [], version }: ProgressAddress, action: ProgressAction): RedisArgument[] {
-  if (action.kind === 'read') return [action.withFields ? '1' : ''];
-  if (action.kind === 'pick') return [...action.names];
-  if (action.kind !== 'write') return action.kind === 'extend' ? [action.seconds] : [];
-  const { seconds, checkpoint, keepsCheckpoint, unlessFlagged, drop, fields } = action;
-  const switches = `${keepsCheckpoint ? 'k' : ''}${unlessFlagged === true ? 'u' : ''}${version ? 'v' : ''}`;
-  const args = [seconds, checkpoint, switches, unlessSet.length, drop.length, ...unlessSet, ...drop];
-  if (version !== undefined) args.push(...version);
-  for (const [name, text] of Object.entries(fields)) args.push(name, text);
+function progressArguments(address: ProgressAddress, action: ProgressAction): RedisArgument[] {
+  const { call, takesFront, unlessSet = [], version } = address;
+  const write = action.kind === 'write' ? action : undefined;
+  const names = action.kind === 'pick' ? action.names : unlessSet;
+  const { checkpoint = '', drop = [], fields = [] } = write ?? {};
+  const switches =
+    (takesFront === true ? 'f' : '') +
+    (action.kind === 'read' && action.withFields ? 'a' : '') +
+    (write?.keepsCheckpoint === true ? 'k' : '') +
+    (write?.unlessFlagged === true ? 'u' : '') +
+    (version === undefined ? '' : 'v');
+  const head = `${switches} ${names.length} ${drop.length} ${'seconds' in action ? action.seconds : 0} ${call}`;
+  const args: RedisArgument[] = [action.kind, head, checkpoint, ...names, ...drop, ...(version ?? [])];
+  for (const field of fields) args.push(field[0], field[1]);
   return args;
 }
 

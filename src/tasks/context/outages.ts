@@ -4,6 +4,7 @@
  */
 import { forwardingKeyValue, type KeyValue } from '../../backend/key-value.ts';
 import { isBackendOutage } from '../../backend/retry.ts';
+import { orRejection } from '../../util/async/observed.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 
 const RETRY_MS = 250;
@@ -36,7 +37,7 @@ export class Outages {
       this.#open.add(access);
       if (this.#signal.aborted) this.#giveUpSoon(access);
       // A newer checkpoint must not overtake one that waits.
-      if (!this.#isRetryDue) void this.#try(access);
+      if (!this.#isRetryDue) this.#try(access);
     });
   }
 
@@ -45,20 +46,21 @@ export class Outages {
     return forwardingKeyValue(store, (operation) => this.outlast(operation));
   }
 
-  async #try(access: Access): Promise<void> {
+  #try(access: Access): void {
+    const end = (settle: Access['resolve'], outcome: unknown): void => {
+      settle(outcome);
+      this.#open.delete(access);
+      clearTimeout(access.grace);
+    };
     access.isInFlight = true;
-    try {
-      access.resolve(await access.attempt());
-    } catch (error) {
-      access.isInFlight = false;
-      if (isBackendOutage(error)) {
-        this.#retrySoon();
-        return;
-      }
-      access.reject(error);
-    }
-    this.#open.delete(access);
-    clearTimeout(access.grace);
+    orRejection(access.attempt).then(
+      (value) => end(access.resolve, value),
+      (error: unknown) => {
+        access.isInFlight = false;
+        if (isBackendOutage(error)) this.#retrySoon();
+        else end(access.reject, error);
+      },
+    );
   }
 
   #retrySoon(): void {
@@ -66,7 +68,7 @@ export class Outages {
     this.#isRetryDue = true;
     setTimeout(() => {
       this.#isRetryDue = false;
-      for (const access of this.#open) if (!access.isInFlight) void this.#try(access);
+      for (const access of this.#open) if (!access.isInFlight) this.#try(access);
     }, RETRY_MS).unref();
   }
 

@@ -3,13 +3,14 @@
  * branches of a rejected `Promise.all`. Their states and checkpoints would overwrite the outcome, or the next run's work.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { orRejection } from '../../util/async/observed.ts';
 import { globalSingleton } from '../../util/values/global-singleton.ts';
 
 /** A property of the run's context, because a WeakMap entry for every run would slow the hot path. */
 const WRITES = Symbol.for('celeriac.writes');
 
 interface Guarded {
-  [WRITES]?: Set<Promise<unknown>> | 'closed';
+  [WRITES]?: { inFlight: number; onIdle: (() => void) | undefined } | 'closed';
 }
 
 const hooksOf = globalSingleton('hookedRun', () => new AsyncLocalStorage<object>());
@@ -24,24 +25,31 @@ export function isInHook(run: object): boolean {
 }
 
 /** Calls `write`, unless the caller is late. */
-export async function guardWrite<T>(run: object, write: () => Promise<T>): Promise<T | undefined> {
-  if (isLate(run)) return undefined;
-  const writes = ((run as Guarded)[WRITES] ??= new Set());
-  if (writes === 'closed') return write();
-  const writing = write();
-  writes.add(writing);
-  try {
-    return await writing;
-  } finally {
-    writes.delete(writing);
-  }
+export function guardWrite<T>(run: object, write: () => Promise<T>): Promise<T | undefined> {
+  const writes = ((run as Guarded)[WRITES] ??= { inFlight: 0, onIdle: undefined });
+  if (writes === 'closed') return isInHook(run) ? orRejection(write) : Promise.resolve(undefined);
+  const end = (): void => {
+    if (--writes.inFlight === 0) writes.onIdle?.();
+  };
+  writes.inFlight += 1;
+  return orRejection(write).then(
+    (value) => {
+      end();
+      return value;
+    },
+    (error: unknown) => {
+      end();
+      throw error;
+    },
+  );
 }
 
 /** Drops all further writes of the handler. Returns a promise if some are in flight, which the outcome must not overtake. */
-export function closeWrites(run: object): Promise<unknown> | undefined {
+export function closeWrites(run: object): Promise<void> | undefined {
   const writes = (run as Guarded)[WRITES];
   (run as Guarded)[WRITES] = 'closed';
-  return typeof writes === 'object' && writes.size > 0 ? Promise.allSettled(writes) : undefined;
+  if (typeof writes !== 'object' || writes.inFlight === 0) return undefined;
+  return new Promise((resolve) => (writes.onIdle = resolve));
 }
 
 /** Calls a hook or signal receiver, which may write although the run has ended. */

@@ -1,20 +1,22 @@
--- Reads or changes the progress of one call (backend/progress.ts). progress-of-call.lua has the layout.
+-- Reads or changes the progress of several calls (backend/progress.ts). progress-of-call.lua has the layout. For each access:
 --
 -- KEYS   1 checkpoint, 2 hash, 3 the key whose lack of a TTL they share, or else the hash again, 4... the flags
--- ARGV   1 the call ('' for the one in front), 2 '1' if it moves to the front, 3 the action, and then for
---          read     4 '1' to read the fields too
---          pick     4... the fields to read
---          write    4 minimum TTL, 5 checkpoint, 6 switches: 'k' keeps an existing checkpoint, 'u' writes unless a flag exists,
---                   'v' takes the first field to set as a version. 7 number of fields that prevent the write,
---                   8 number of fields to delete, 9... those fields, and then the fields and values to set
---          extend   4 minimum TTL
---          clear, disown   nothing
+-- ARGV   1 the action, 2 "<switches> <number of names> <number of fields to delete> <minimum TTL> <call>", 3 the checkpoint to
+--        write, 4... the names (the fields to pick, or those that prevent a write), the fields to delete, and then the fields
+--        and values to set. The call is '' for the one in front.
+--        Switches: 'f' moves the call to the front, 'a' reads all fields, 'k' keeps an existing checkpoint, 'u' writes unless
+--        a flag exists, 'v' takes the first field to set as a version
 -- Reply  1 if a flag exists, otherwise 0. For read, pick and an outdated version
 --        { that, checkpoint or nil, { field, value, ... } }
+--- @include "redis/lua/calls.lua"
 --- @include "redis/lua/chunks.lua"
 --- @include "backend/redis/lua/progress-of-call.lua"
 
-local key, hash, call, action = KEYS[1], KEYS[2], ARGV[1], ARGV[3]
+-- The current access, with the positions of its parts in ARGV.
+local key, hash, kept_with, call, switches, seconds
+local first_name, first_dropped, first_set, last_arg
+
+local function has(switch) return switches:find(switch, 1, true) end
 
 local function move_fields(from, to)
   for _, field in ipairs(fields_under(hash, from)) do
@@ -42,73 +44,87 @@ local function move_to_front(owner)
   move_fields(own, FRONT)
 end
 
-local flagged = #KEYS > 3 and math.min(1, redis.call('EXISTS', unpack(KEYS, 4))) or 0
-
-if action == 'extend' then
-  extend_progress(key, hash, ARGV[4])
-  return flagged
-end
-
-if flagged == 1 and action == 'write' and ARGV[6]:find('u') then return flagged end
-
-local prefix, owner = locate_progress(hash, call)
-if prefix ~= FRONT and ARGV[2] == '1' then
-  move_to_front(owner)
-  prefix = FRONT
-end
-
-if action == 'read' then
+local function read(prefix)
   local found = {}
-  local all = ARGV[4] == '1' and redis.call('HGETALL', hash) or {}
+  local all = has('a') and redis.call('HGETALL', hash) or {}
   for i = 1, #all, 2 do
     if is_under(prefix, all[i]) and (prefix == FRONT or all[i] ~= prefix) then
       found[#found + 1] = all[i]:sub(#prefix + 1)
       found[#found + 1] = all[i + 1]
     end
   end
-  if prefix == FRONT then return { flagged, redis.call('GET', key), found } end
-  return { flagged, redis.call('HGET', hash, prefix), found }
+  if prefix == FRONT then return found, redis.call('GET', key) end
+  return found, redis.call('HGET', hash, prefix)
 end
 
-if action == 'pick' then
+local function pick(prefix)
   local found = {}
-  for i = 4, #ARGV do
+  for i = first_name, first_dropped - 1 do
     local text = redis.call('HGET', hash, prefix .. ARGV[i])
     if text then
       found[#found + 1] = ARGV[i]
       found[#found + 1] = text
     end
   end
-  return { flagged, false, found }
+  return found
 end
 
-if action == 'write' then
-  local keeps, first_dropped = ARGV[6]:find('k'), 9 + tonumber(ARGV[7])
-  local first_set = first_dropped + tonumber(ARGV[8])
-  for i = 9, first_dropped - 1 do
-    if redis.call('HEXISTS', hash, prefix .. ARGV[i]) == 1 then return flagged end
+local function write(prefix)
+  for i = first_name, first_dropped - 1 do
+    if redis.call('HEXISTS', hash, prefix .. ARGV[i]) == 1 then return end
   end
-  local version = ARGV[6]:find('v') and redis.call('HGET', hash, prefix .. ARGV[first_set])
-  if version and (tonumber(version) or 0) > tonumber(ARGV[first_set + 1]) then
-    return { flagged, false, { ARGV[first_set], version } }
-  end
-  local dropped, set = {}, {}
-  if prefix ~= FRONT then redis.call(keeps and 'HSETNX' or 'HSET', hash, prefix, ARGV[5])
+  local version = has('v') and redis.call('HGET', hash, prefix .. ARGV[first_set])
+  if version and (tonumber(version) or 0) > tonumber(ARGV[first_set + 1]) then return { ARGV[first_set], version } end
+  local checkpoint, dropped, set = ARGV[first_name - 1], {}, {}
+  if prefix ~= FRONT then redis.call(has('k') and 'HSETNX' or 'HSET', hash, prefix, checkpoint)
   else
-    redis.call(keeps and 'SETNX' or 'SET', key, ARGV[5])
+    redis.call(has('k') and 'SETNX' or 'SET', key, checkpoint)
     if call ~= '' then set = { OWNER, call } end
   end
   for i = first_dropped, first_set - 1 do dropped[#dropped + 1] = prefix .. ARGV[i] end
-  for i = first_set, #ARGV, 2 do
+  for i = first_set, last_arg, 2 do
     set[#set + 1] = prefix .. ARGV[i]
     set[#set + 1] = ARGV[i + 1]
   end
   call_in_chunks('HSET', hash, set)
   call_in_chunks('HDEL', hash, dropped)
-  if KEYS[3] == hash or redis.call('TTL', KEYS[3]) ~= -1 then keep_progress(key, hash, ARGV[4]) end
-  return flagged
+  if kept_with == hash or redis.call('TTL', kept_with) ~= -1 then keep_progress(key, hash, seconds) end
 end
 
-if action == 'clear' then clear_progress(key, hash, prefix)
-elseif prefix == FRONT then redis.call('HDEL', hash, OWNER) end
-return flagged
+-- Returns the fields and the checkpoint for the reply, if it has any.
+local function apply(action)
+  if action == 'extend' then return extend_progress(key, hash, seconds) end
+  local prefix, owner = locate_progress(hash, call)
+  if prefix ~= FRONT and has('f') then
+    move_to_front(owner)
+    prefix = FRONT
+  end
+  if action == 'write' then return write(prefix) end
+  if action == 'read' then return read(prefix) end
+  if action == 'pick' then return pick(prefix) end
+  if action == 'clear' then clear_progress(key, hash, prefix)
+  elseif prefix == FRONT then redis.call('HDEL', hash, OWNER) end
+end
+
+local flags = {}
+local accesses = read_calls(function(first_key, last_key, first, last)
+  for i = first_key + 3, last_key do flags[#flags + 1] = KEYS[i] end
+  return { first_key, last_key, first, last }
+end)
+local exists = existence_of(flags)
+
+-- No access counts toward MAX_WORK: one that is sent again could arrive after a later one of its run.
+return answer_calls(accesses, function(access)
+  local first_key, last_key, first, last = unpack(access)
+  local names, dropped
+  key, hash, kept_with = unpack(KEYS, first_key, first_key + 2)
+  switches, names, dropped, seconds, call = ARGV[first + 1]:match('^(%a*) (%d+) (%d+) (%S+) (.*)')
+  first_name, last_arg = first + 3, last
+  first_dropped = first_name + names
+  first_set = first_dropped + dropped
+
+  local flagged = last_key > first_key + 2 and exists(unpack(KEYS, first_key + 3, last_key)) and 1 or 0
+  if flagged == 1 and has('u') then return flagged end
+  local found, checkpoint = apply(ARGV[first])
+  return found and { flagged, checkpoint or false, found } or flagged
+end)

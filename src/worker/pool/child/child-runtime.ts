@@ -60,7 +60,13 @@ export function childRuntime({ app, features, logger, calls, runOf }: ChildRunti
     loggerWith: (fields) => logger.child(fields),
     values: (run) => keyValueOf((method, args) => calls.make({ verb: 'value', method, args, run: Number(run ?? 0) })),
     updateState: async (request, taskId, state, meta) => {
-      const call: Call = { verb: 'state', run: runOf(request), taskId, state, children: childrenToStore(request, state) };
+      const call: Call = {
+        verb: 'state',
+        run: runOf(request),
+        taskId,
+        state,
+        children: childrenToStore(request, state),
+      };
       await calls.make(call, dumps(meta));
     },
     countResultWait: (run, change) =>

@@ -14,6 +14,9 @@ export function noteBlankStart(run: object, isFlagged: boolean, askedAt: number)
 }
 
 /** Returns what the start has seen of a pause, or undefined if the run may have a journal. */
-export function blankStartOf(run: unknown): PauseSigns | undefined {
-  return typeof run === 'object' && run !== null ? blankStarts.get(run) : undefined;
+export function takeBlankStart(run: unknown): PauseSigns | undefined {
+  const signs = blankStarts.get(run as object);
+  // The signs will refer to the whole run, by the async context of a promise. The entry would keep it until a full collection.
+  blankStarts.delete(run as object);
+  return signs;
 }

@@ -2,9 +2,10 @@
  * Writes the changes that a run makes to its journal within one batch (batch.ts) in one call, and so atomically. Redis refuses a write
  * once a later run has written, because a write that was stuck in the network would replace results that are in use.
  */
+import type { Field } from '../../../../backend/progress.ts';
 import { writeCheckpoint } from '../../store/format/checkpoint-format.ts';
 import type { Progress, WriteOptions } from '../../store/journal/call-progress.ts';
-import { RUN_FIELD, STEP_PREFIX } from '../../store/format/journal-fields.ts';
+import { RUN_FIELD, STEP_PREFIX, type StepRecord } from '../../store/format/journal-fields.ts';
 import type { PauseSigns } from './pause-signs.ts';
 
 export interface JournalPorts {
@@ -22,10 +23,10 @@ export interface JournalPorts {
   readonly guard: <T>(write: () => Promise<T>) => Promise<T | undefined>;
 }
 
-/** The new text of a field, or undefined to delete it. */
-export type Change = readonly [field: string, text: string | undefined];
+/** The new value of a field, or undefined to delete it. A record is serialized only if it is sent, which that of a quick step's start is not. */
+export type Change = readonly [field: string, value: string | StepRecord | undefined];
 
-type Changes = Map<string, string | undefined>;
+type Changes = Map<string, Change[1]>;
 
 interface Chunk {
   readonly changes: Changes;
@@ -59,10 +60,10 @@ export class JournalWriter {
     let chunk = this.#chunk;
     if (chunk?.tick !== this.#pauseSigns.batch.end || chunk.unlessPaused !== unlessPaused || isFull(chunk))
       chunk = this.#chunk = this.#begin(unlessPaused);
-    for (const [field, text] of changes) {
+    for (const [field, value] of changes) {
       this.#announced?.delete(field);
-      chunk.changes.set(field, text);
-      chunk.characters += text?.length ?? 0;
+      chunk.changes.set(field, value);
+      if (typeof value === 'string') chunk.characters += value.length;
     }
     return chunk.written;
   }
@@ -79,7 +80,7 @@ export class JournalWriter {
       const announced = (this.#announced = new Map());
       void this.#pauseSigns.batch.end.then(() => this.#sendAnnounced(announced));
     }
-    for (const [field, text] of changes) this.#announced.set(field, text);
+    for (const [field, value] of changes) this.#announced.set(field, value);
     this.#hasBegunChunk = false;
   }
 
@@ -103,27 +104,34 @@ export class JournalWriter {
   /** Returns false if it has found a sign of a pause. @param tick - until it ends, further changes may be added */
   async #send(
     changes: Changes,
-    condition: Pick<WriteOptions, 'onPause' | 'unlessSet'>,
+    { onPause, unlessSet }: Pick<WriteOptions, 'onPause' | 'unlessSet'>,
     tick?: Promise<void>,
   ): Promise<boolean> {
     if (tick !== undefined) await tick;
     const { progress, taskName } = this.#ports;
     const askedAt = performance.now();
-    const fields: Record<string, string> = {};
+    const fields: Field[] = [];
     const drop: string[] = [];
-    for (const [field, text] of changes) {
-      if (text === undefined) drop.push(field);
-      else fields[field] = text;
-    }
+    changes.forEach((value, field) => {
+      if (value === undefined) drop.push(field);
+      else fields.push([field, typeof value === 'string' ? value : JSON.stringify(value)]);
+    });
     changes.clear();
     // Python's job managers resume only a job that has a checkpoint, so store an empty one if there is none.
     const checkpoint = (this.#emptyCheckpoint ??= writeCheckpoint(taskName, null));
     for (;;) {
       const version = [RUN_FIELD, this.#runNumber] as const;
-      const stored = await progress.write(checkpoint, { keepsCheckpoint: true, fields, drop, version, ...condition });
+      const stored = await progress.write(checkpoint, {
+        keepsCheckpoint: true,
+        fields,
+        drop,
+        version,
+        onPause,
+        unlessSet,
+      });
       const higher = stored.fields[RUN_FIELD];
       if (higher === undefined) {
-        if (condition.onPause !== undefined) this.#pauseSigns.note(stored.isFlagged === true, askedAt);
+        if (onPause !== undefined) this.#pauseSigns.note(stored.isFlagged === true, askedAt);
         return stored.isFlagged !== true;
       }
       // The other run may only have had a faster clock. If this one has lost its message, the worker's fence stops it now.

@@ -2,13 +2,13 @@
  * The progress of a run, with the task's `version` under which its job has started. Each write of a step, list or checkpoint
  * carries that version, so progress without one is from before the task had the option. The first run also stores its format.
  */
-import type { StoredProgress } from '../../../../backend/progress.ts';
+import type { Field, StoredProgress } from '../../../../backend/progress.ts';
 import { merged } from '../../../../util/values/objects.ts';
 import { Progress, type ProgressPorts, type WriteOptions } from '../../store/journal/call-progress.ts';
 import { isEmptyCheckpoint } from '../../store/format/checkpoint-format.ts';
 import { FORMAT_FIELD, STEP_COUNT, VERSION_FIELD } from '../../store/format/journal-fields.ts';
 
-const FORMAT = { [FORMAT_FIELD]: '16' };
+const FORMAT: Field = [FORMAT_FIELD, '16'];
 
 export class VersionedProgress extends Progress {
   readonly #option: number | undefined;
@@ -57,13 +57,10 @@ export class VersionedProgress extends Progress {
   }
 
   override write(checkpoint: string, given: WriteOptions = {}): Promise<StoredProgress> {
-    const options = this.#isFirst === true ? merged(given, { fields: merged(given.fields ?? {}, FORMAT) }) : given;
+    const options = this.#isFirst === true ? withField(given, FORMAT) : given;
     if (this.#option === undefined) return super.write(checkpoint, options);
     return this.storedVersion().then((version = this.#option) =>
-      super.write(
-        checkpoint,
-        merged(options, { fields: merged(options.fields ?? {}, { [VERSION_FIELD]: String(version) }) }),
-      ),
+      super.write(checkpoint, withField(options, [VERSION_FIELD, String(version)])),
     );
   }
 
@@ -71,6 +68,10 @@ export class VersionedProgress extends Progress {
     this.#isFirst = true;
     return super.clear();
   }
+}
+
+function withField(options: WriteOptions, field: Field): WriteOptions {
+  return merged(options, { fields: [...(options.fields ?? []), field] });
 }
 
 /** An early value, and the empty checkpoint of a job that was paused before its start, are no progress. */

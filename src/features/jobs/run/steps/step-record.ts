@@ -19,6 +19,8 @@ export interface StepPlace {
 
 export interface StartRecord {
   readonly step: StepRecord & { readonly startedAt: string; readonly after: number };
+  /** `startedAt` in Unix milliseconds. */
+  readonly sinceMs: number;
   readonly wait: OpenWaitNote | undefined;
   /** True if the wait has lasted since an earlier run. */
   readonly isOpen: boolean;
@@ -39,6 +41,8 @@ export function startRecord(journal: Journal, { name, work, parent }: StepPlace,
   const continues = open !== undefined || earlier?.isSuspended === true || hasOpenCall;
   const firstFailure = (earlier ?? journal.notes('failed').get(name))?.firstFailure;
   const around = parent.nearest('step');
+  const startedAt = continues ? earlier?.startedAt : undefined;
+  const sinceMs = startedAt === undefined ? (wait?.sinceMs ?? Date.now()) : Date.parse(startedAt);
   const step = {
     name,
     state: 'running',
@@ -46,14 +50,22 @@ export function startRecord(journal: Journal, { name, work, parent }: StepPlace,
     duration: null,
     error: null,
     after,
-    startedAt: (continues ? earlier?.startedAt : undefined) ?? new Date(wait?.sinceMs ?? Date.now()).toISOString(),
+    startedAt: startedAt ?? timeText(sinceMs),
     ...(continues && earlier?.taskId !== undefined && { taskId: earlier.taskId }),
     ...(wait !== undefined && { kind: wait.kind }),
     ...(wait?.untilMs != null && { until: new Date(wait.untilMs).toISOString() }),
     ...(firstFailure !== undefined && { firstFailure }),
     ...(around !== undefined && { parent: around.activity.name }),
   } as const;
-  return { step, wait, isOpen: open !== undefined, continues };
+  return { step, sinceMs, wait, isOpen: open !== undefined, continues };
+}
+
+let latest = { ms: NaN, text: '' };
+
+/** Formatting is slow, and the steps of a busy worker share their milliseconds. */
+function timeText(ms: number): string {
+  if (ms !== latest.ms) latest = { ms, text: new Date(ms).toISOString() };
+  return latest.text;
 }
 
 /** Returns the state and the error of a step that has thrown. */

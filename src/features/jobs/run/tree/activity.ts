@@ -125,10 +125,8 @@ export class Activity {
         };
       running.then(closing(resolve), closing(reject));
     });
-    tracked.onAwaited = () => {
-      this.#isAwaited = true;
-      this.#changed();
-    };
+    // Not a function literal, which would keep the run from being collected young (docs/contributing/performance.md).
+    tracked.onAwaited = this.#noteAwaited.bind(this);
     return tracked;
   }
 
@@ -193,6 +191,11 @@ export class Activity {
       // Lets the code after a step start its next one.
       await new Promise(setImmediate);
     }
+  }
+
+  #noteAwaited(): void {
+    this.#isAwaited = true;
+    this.#changed();
   }
 
   #changed(): void {

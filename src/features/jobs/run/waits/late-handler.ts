@@ -22,7 +22,7 @@ export async function reportLateHandler(task: TaskContext, progress: Progress, i
     if (stored[STEP_COUNT] === undefined || Number(stored[IDLE_FIELD]) >= idleMs) return;
     await progress.write(writeCheckpoint(name, null), {
       keepsCheckpoint: true,
-      fields: { [IDLE_FIELD]: String(idleMs) },
+      fields: [[IDLE_FIELD, String(idleMs)]],
     });
     await suspendedMessagesOf(task.app as CoreApp).wakeByField(String(request.properties['delivery_tag']));
   } catch (error) {

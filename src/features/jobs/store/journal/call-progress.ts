@@ -30,7 +30,7 @@ interface Location extends Required<Pick<ProgressAddress, 'key' | 'hash' | 'kept
 export interface WriteOptions
   extends Partial<Pick<Write, 'keepsCheckpoint' | 'fields' | 'drop'>>, Omit<Conditions, 'flags'> {
   /** The effect of a pause request on the write. By default, the write does not check for one. */
-  readonly onPause?: 'report' | 'prevent';
+  readonly onPause?: 'report' | 'prevent' | undefined;
 }
 
 export class Progress {
@@ -73,7 +73,7 @@ export class Progress {
 
   write(
     checkpoint: string,
-    { keepsCheckpoint = false, fields = {}, drop = [], unlessSet = [], version, onPause }: WriteOptions = {},
+    { keepsCheckpoint = false, fields = [], drop = [], unlessSet = [], version, onPause }: WriteOptions = {},
   ): Promise<StoredProgress> {
     const seconds = this.#ports.keys.settings.checkpointSeconds;
     const unlessFlagged = onPause === 'prevent';
@@ -105,7 +105,7 @@ export class Progress {
       : [];
     const seconds = this.#ports.keys.settings.checkpointSeconds;
     if (drop.length > 0)
-      await this.#apply({ kind: 'write', checkpoint, keepsCheckpoint: true, fields: {}, drop, seconds });
+      await this.#apply({ kind: 'write', checkpoint, keepsCheckpoint: true, fields: [], drop, seconds });
     await this.disown();
   }
 
