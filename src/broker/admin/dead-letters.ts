@@ -17,6 +17,7 @@ import type { BrokerKeys } from '../base/keys.ts';
 import { priorityStep } from '../base/priorities.ts';
 import { readDeadLetterEntry } from '../places/dead-letter-entry.ts';
 import { readMessage } from '../places/place.ts';
+import { DeadLetterFinder, LETTER_ID } from './dead-letter-finder.ts';
 import { READ_DEAD_LETTERS, RELEASE_DEAD_LETTER } from './scripts.ts';
 
 /** A message that was stored because it could not run, or because its task failed permanently. */
@@ -102,7 +103,6 @@ interface Entry extends DeadLetter {
 const FIELDS: FilterFields<DeadLetterQuery> = { queue: 'one', limit: 'option', cursor: 'option' };
 const PAGE_SIZE = 100;
 const PAGE_BYTES = 8_388_608;
-const ID = /^\d+-\d+$/u;
 
 /** Lists, requeues and deletes the messages that could not run or failed permanently. Use it as `app.deadLetters`. */
 export class DeadLetters {
@@ -142,7 +142,7 @@ export class DeadLetters {
     const { queue, limit = 100, cursor } = query;
     let remaining = limit;
     const isFirstPage = cursor === undefined || cursor === null;
-    if (!isFirstPage && !ID.test(cursor)) {
+    if (!isFirstPage && !LETTER_ID.test(cursor)) {
       throw new InputError(`${JSON.stringify(cursor)} is not a cursor`, [
         { path: 'cursor', message: 'must be the next cursor of the page before' },
       ]);
@@ -161,8 +161,13 @@ export class DeadLetters {
    * none.
    */
   async get(id: string): Promise<DeadLetter | null> {
-    const entry = await this.#find(id);
+    const entry = await this.finder().find(id);
     return entry === null ? null : toDeadLetter(entry);
+  }
+
+  /** Replaces `get` in a request that looks up many ids. @internal */
+  finder(): DeadLetterFinder<Entry> {
+    return new DeadLetterFinder((...range) => this.#read(...range));
   }
 
   /**
@@ -248,8 +253,9 @@ export class DeadLetters {
    */
   async *#select(choice: DeadLetterChoice): AsyncGenerator<Entry> {
     if (typeof choice === 'object' && !('queue' in choice)) {
+      const finder = this.finder();
       for (const id of choice) {
-        const entry = await this.#find(id);
+        const entry = await finder.find(id);
         if (entry !== null) yield entry;
       }
       return;
@@ -263,14 +269,7 @@ export class DeadLetters {
     }
   }
 
-  async #find(id: string): Promise<Entry | null> {
-    const isEntryId = ID.test(id);
-    for await (const entry of isEntryId ? this.#read('XRANGE', id, id) : this.#read('XREVRANGE', '+', '-'))
-      if (isEntryId || entry.taskId === id) return entry;
-    return null;
-  }
-
-  async *#read(command: 'XRANGE' | 'XREVRANGE', from: string, to: string): AsyncGenerator<Entry> {
+  async *#read(command: 'XRANGE' | 'XREVRANGE', from: string, to: string): AsyncGenerator<Entry, void> {
     const { redis, keys } = this.#port();
     for (let at = from; ;) {
       const page = await READ_DEAD_LETTERS.run(redis, keys, command, at, to, { count: PAGE_SIZE, bytes: PAGE_BYTES });

@@ -177,7 +177,8 @@ function parseSelection(ids: readonly string[], { all = false, queue }: Selectio
  * `requeue` or `discard`, which contains only dead letter ids.
  */
 async function replaceTaskIds({ deadLetters }: Celeriac, ids: string[]): Promise<void> {
-  for (const [at, id] of ids.entries()) ids[at] = (await deadLetters.get(id))?.id ?? id;
+  const finder = deadLetters.finder();
+  for (const [at, id] of ids.entries()) ids[at] = (await finder.find(id))?.id ?? id;
 }
 
 function expectAll(ids: readonly string[], done: readonly string[]): void {

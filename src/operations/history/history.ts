@@ -39,6 +39,7 @@ import { ContinuedJobs } from './continued-jobs.ts';
 import { departedWorkers, type DepartedWorker } from './departed-workers.ts';
 import type { HistoryPorts } from '../rerun/ports.ts';
 import type { Rerun, RerunOptions } from '../rerun/rerun.ts';
+import type { Searches } from '../rerun/rerun-plan.ts';
 import { SourceQueues } from '../rerun/source-queues.ts';
 import { TaskStates, type WatchPorts } from './task-states.ts';
 import { checkScope } from '../../tasks/context/passed-headers.ts';
@@ -294,7 +295,7 @@ export class TaskHistory {
     checkNames('rerun', arguments, RERUN_OPTIONS, 1);
     if (options.scope !== undefined) checkScope(this.#ports().config, options.scope);
     await this.#refresh();
-    return this.#rerun(taskId, options, new SourceQueues(this.#ports()));
+    return this.#rerun(taskId, options, this.#searches());
   }
 
   /**
@@ -325,9 +326,9 @@ export class TaskHistory {
     const sent: Rerun[] = [];
     const refused: { taskId: string; reason: string }[] = [];
     const needScope: string[] = [];
-    const sourceQueues = new SourceQueues(this.#ports());
+    const searches = this.#searches();
     const attempt = (taskId: string): Promise<Rerun | (typeof refused)[number]> =>
-      this.#rerun(taskId, options, sourceQueues).catch((error: unknown) => {
+      this.#rerun(taskId, options, searches).catch((error: unknown) => {
         if (!(error instanceof InputError)) throw error;
         if (isMissingScope(error)) needScope.push(taskId);
         return { taskId, reason: error.message };
@@ -429,13 +430,18 @@ export class TaskHistory {
     return this.#continued.apply([...tasks]);
   }
 
-  async #rerun(taskId: string, options: RerunOptions, sourceQueues: SourceQueues): Promise<Rerun> {
+  #searches(): Searches {
+    const ports = this.#ports();
+    return { sourceQueues: new SourceQueues(ports), deadLetters: ports.app.deadLetters.finder() };
+  }
+
+  async #rerun(taskId: string, options: RerunOptions, searches: Searches): Promise<Rerun> {
     const { rerun } = await import('./on-demand.ts');
     const { keys, failures, recorded: known, states } = this.#sources();
     const recorded = async (id: string): Promise<TaskRecord | undefined> =>
       known.get(id) ?? (await this.#refresh()).recorded.get(id);
     const send = (): Promise<Rerun> =>
-      rerun({ ...this.#ports(), historyKeys: keys, failures, recorded, sourceQueues }, taskId, options);
+      rerun({ ...this.#ports(), historyKeys: keys, failures, recorded, ...searches }, taskId, options);
     return options.dryRun === true ? send() : states.noteAction(taskId, 'PENDING', 'resent', send);
   }
 

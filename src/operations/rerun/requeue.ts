@@ -13,7 +13,7 @@ import { factsOf } from '../../features/jobs/store/lifecycle/facts.ts';
 import { SUCCESS } from '../../protocol/states.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
-import { bodyOf, followingTasks, type RerunPorts } from './rerun-plan.ts';
+import { bodyOf, followingTasks, type RerunPorts, type Searches } from './rerun-plan.ts';
 import { sendAsPending } from './rerun.ts';
 
 /** Returns null unless the task is a job whose work another job has taken over, so that its own message would repeat it. */
@@ -40,7 +40,7 @@ async function findJob(ports: OperationsPorts, id: string): Promise<{ store: Job
 }
 
 export async function requeueTask(
-  ports: Omit<RerunPorts, 'recorded' | 'sourceQueues'>,
+  ports: Omit<RerunPorts, 'recorded' | keyof Searches>,
   { letterId, taskId, envelope, text, lists }: Resend,
 ): Promise<boolean> {
   const lock = new RerunLock(ports.redis, ports.historyKeys, taskId);

@@ -3,6 +3,7 @@
  * sources that has it: the hold of a dead worker, the record of its run, the failures that celeriac workers keep, the dead
  * letters, or a result stored with `result_extended`. Arguments are never reconstructed from a `repr`.
  */
+import type { DeadLetters } from '../../broker/admin/dead-letters.ts';
 import { newDeliveryTag } from '../../broker/base/delivery-tag.ts';
 import { priorityStep } from '../../broker/base/priorities.ts';
 import { unsentTasks, type UnsentTask } from '../../canvas/follow-ups/unsent-tasks.ts';
@@ -41,10 +42,15 @@ import type { SourceQueues } from './source-queues.ts';
 import { sendingWith } from '../../tasks/context/passed-headers.ts';
 import { rejectOtherScope, requireScope, resultNote } from './rerun-scope.ts';
 
-export interface RerunPorts extends NeverRanPorts {
+/** The searches that the reruns of one request share. */
+export interface Searches {
+  readonly sourceQueues: SourceQueues;
+  readonly deadLetters: ReturnType<DeadLetters['finder']>;
+}
+
+export interface RerunPorts extends NeverRanPorts, Searches {
   readonly historyKeys: HistoryKeys;
   readonly failures: Failures;
-  readonly sourceQueues: SourceQueues;
 }
 
 export interface RerunPlan {
@@ -197,7 +203,7 @@ async function deadLetterOf(
   taskId: string,
   failure: Failure | undefined,
 ): Promise<KeptMessage | null> {
-  const letter = await ports.app.deadLetters.get(taskId);
+  const letter = await ports.deadLetters.find(taskId);
   if (letter === null || letter.taskName === null) return null;
   const envelope = decodeEnvelope(letter.message.toString());
   const queues = letter.queue === '' ? await routedQueues(ports, envelope) : [letter.queue];

@@ -48,8 +48,9 @@ export const DEAD_LETTER_OPERATIONS = [
     output: documents.ActionResult,
     async handle({ app: { deadLetters }, input, maySend }) {
       const ids: string[] = [];
+      const finder = deadLetters.finder();
       for (const id of input.ids) {
-        const letter = await deadLetters.get(id);
+        const letter = await finder.find(id);
         if (letter === null) continue;
         // Requeuing runs the task, so the setting `celeriac_manager_tasks` must allow it. If the task name is
         // unreadable, the message could be any task. Check the empty name then, which matches only the allow-all
