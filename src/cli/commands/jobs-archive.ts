@@ -8,7 +8,7 @@ import { createReadStream, type ReadStream } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
 import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { InputError } from '../../errors.ts';
-import { positionOf, type ArchivePosition, type JobArchive } from '../../manager/archive.ts';
+import { JOBS_AT_ONCE, positionOf, type ArchivePosition, type JobArchive } from '../../manager/archive.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import type { GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_CANTCREAT, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
@@ -20,8 +20,6 @@ const PROGRESS_INTERVAL_MS = 1000;
 /** Number of bytes per read when scanning a file backward from its end. */
 const CHUNK_BYTES = 65_536;
 const LINE_PREFIX = '{"job_id":';
-/** Number of lines that are imported into Redis concurrently. */
-const IMPORT_CHUNK_SIZE = 20;
 
 export function exportCommand(): Command {
   return new Command('export')
@@ -76,7 +74,7 @@ export function importCommand(): Command {
           number += 1;
           if (line?.trim() === '') continue;
           chunk.push(addLine(archive, line, number, counts));
-          if (chunk.length < IMPORT_CHUNK_SIZE) continue;
+          if (chunk.length < JOBS_AT_ONCE) continue;
           await Promise.all(chunk);
           chunk = [];
           reportProgress(`${counts.new} jobs imported, ${counts.known} already existed`);

@@ -8,7 +8,7 @@ import { oldestIds } from './pruning.ts';
 import { readStatus, type JobStatus } from '../format/status.ts';
 import { nowIso, parseTimestamp, type JobStore, type StoredJob } from '../access/store.ts';
 
-/** Number of jobs to read per chunk. */
+/** Number of jobs that are read together, and deleted concurrently. */
 const PAGE = 100;
 
 export interface OldJobs {
@@ -58,15 +58,13 @@ export async function forgetOldJobs(store: JobStore, backend: Backend, old: OldJ
         const endedAs = record?.endedAs ?? readStatus(meta?.status);
         return endedAs === status && endedMs !== null && endedMs < old.endedBeforeMs;
       });
-      offset += ids.length;
-      for (const job of ended) {
-        needed ??= await neededChildren(store);
-        if (needed.has(job.id) || (await leadsOn(store, job))) continue;
-        await old.eraseFailure(job.id);
-        await forgetJob(store, backend, job);
-        forgotten += 1;
-        offset -= 1;
-      }
+      if (ended.length > 0) needed ??= await neededChildren(store);
+      // All are checked before any is deleted, because the check of a former id reads its successors.
+      const isSpared = await Promise.all(ended.map(async (job) => needed?.has(job.id) || leadsOn(store, job)));
+      const unneeded = ended.filter((_, at) => !isSpared[at]);
+      await Promise.all(unneeded.map((job) => old.eraseFailure(job.id).then(() => forgetJob(store, backend, job))));
+      forgotten += unneeded.length;
+      offset += ids.length - unneeded.length;
     }
   }
   return forgotten;
