@@ -8,6 +8,7 @@ import { destinationOf, type Destination, type Route } from './destination.ts';
 import { describeDue, dueOf, type Due } from './due-time.ts';
 import type { Connection } from './connection.ts';
 import type { Sender, SendOptions } from './send.ts';
+import { SingleFlight } from '../util/async/single-flight.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
 
 interface App {
@@ -53,6 +54,8 @@ export class UnservedQueues {
   #watch: { readonly queues: Set<string>; readonly logger: Logger } | undefined;
   /** When each queue may next be checked for a caller that waits long. Infinity after its warning. */
   readonly #nextCheckAt = new Map<string, number>();
+  /** The members of a group time out together, and ask about the same queue. */
+  readonly #listChecks = new SingleFlight<unknown>();
   /** Counts how often the app was closed, so that a check notices a close during its awaits. */
   #closings = 0;
 
@@ -171,7 +174,7 @@ export class UnservedQueues {
   async #hasMessages(queue: string): Promise<boolean> {
     const { redis, settings } = this.#broker();
     const lists = settings.prioritySteps.map((step) => settings.keys.list(queue, step));
-    return (await redis.command('EXISTS', ...lists)) !== 0;
+    return (await this.#listChecks.run(queue, () => redis.command('EXISTS', ...lists))) !== 0;
   }
 
   #destinationOf({ task, route }: Sent): Destination {
