@@ -115,11 +115,10 @@ export class FileScheduler implements Scheduler {
     if (this.#now() >= this.#syncAt && !(await this.#sync())) return RETRY_SECONDS;
     const now = this.#now();
     const due: [PlannedEntry, Run][] = [];
-    let next = this.#earliest();
-    for (; next !== undefined && next.checkAt <= now; next = this.#earliest()) {
+    const reached = [...this.#plan.values()].filter(({ checkAt }) => checkAt <= now);
+    for (const next of reached.sort((a, b) => a.checkAt - b.checkAt)) {
       const { isDue, nextSeconds } = this.#checkDue(next, now);
-      // This loop runs until no entry has a `checkAt` of `now` or earlier. Move `checkAt` at least 1 ms ahead, or a
-      // schedule that returns 0 seconds would be picked again forever.
+      // Move `checkAt` at least 1 ms ahead, or beat would never sleep with a schedule that returns 0 seconds.
       const checked = { ...next, checkAt: now + Math.max(1, nextSeconds * 1000) };
       this.#plan.set(next.entry.name, checked);
       const run = this.#runToSend(next.entry, isDue, now);
@@ -138,8 +137,8 @@ export class FileScheduler implements Scheduler {
       await Promise.all(sending);
       return 0;
     }
-    if (next === undefined) return this.maxIntervalSeconds;
-    return Math.min((next.checkAt - now) / 1000, this.maxIntervalSeconds);
+    const nextAt = [...this.#plan.values()].reduce((earliest, { checkAt }) => Math.min(earliest, checkAt), Infinity);
+    return Math.min((nextAt - now) / 1000, this.maxIntervalSeconds);
   }
 
   /** Renews the copies in Redis, which replace the defaults of a missing file. Returns false in an outage. */
@@ -289,14 +288,6 @@ export class FileScheduler implements Scheduler {
       if (pending !== undefined) this.#pending.set(definition.name, pending);
       return { ...definition, lastRunAt, totalRunCount };
     });
-  }
-
-  #earliest(): PlannedEntry | undefined {
-    let earliest: PlannedEntry | undefined;
-    for (const planned of this.#plan.values()) {
-      if (earliest === undefined || planned.checkAt < earliest.checkAt) earliest = planned;
-    }
-    return earliest;
   }
 
   #handleClockJump(jump: number, now: number): void {

@@ -6,6 +6,7 @@
  * between, another one repeats the send, which the broker recognizes by its mark (run.ts).
  */
 import { inspect } from 'node:util';
+import type { BrokerKeys } from '../broker/base/keys.ts';
 import { brokerSettings } from '../broker/base/settings.ts';
 import type { CoreApp } from '../client/app.ts';
 import { zoneOf } from '../config/zone.ts';
@@ -33,6 +34,7 @@ export class SharedRuns {
   readonly #app: CoreApp;
   /** The key of each entry, by name. */
   readonly #keys = new Map<string, string>();
+  #brokerKeys: BrokerKeys | undefined;
   #hasWarned = false;
 
   constructor(app: CoreApp) {
@@ -93,9 +95,8 @@ export class SharedRuns {
   }
 
   #keyOf(entry: Entry): string {
-    const key =
-      this.#keys.get(entry.name) ??
-      brokerSettings(this.#app.config, 'write').keys.beatEntry(identityOf(this.#app, entry));
+    this.#brokerKeys ??= brokerSettings(this.#app.config, 'write').keys;
+    const key = this.#keys.get(entry.name) ?? this.#brokerKeys.beatEntry(identityOf(this.#app, entry));
     this.#keys.set(entry.name, key);
     return key;
   }
