@@ -13,6 +13,7 @@ import { UsageError, help, readOptions } from './options.mjs';
 import { projectRoot } from './places.mjs';
 import { findPython } from './python.mjs';
 import { describeLightness, describePoint, describeReads, describeTurn, markdown } from './report.mjs';
+import { BULK, bulkEntriesOf, takeBulkTurn } from './scenarios/bulk.mjs';
 import { flatness } from './scenarios/flatness.mjs';
 import { measureIdleCommands } from './scenarios/idle-commands.mjs';
 import { COMPARED, jobEntriesOf, JOBS, takeJobsTurn } from './scenarios/jobs.mjs';
@@ -28,7 +29,7 @@ import { add } from './traffic/add.mjs';
 import { realistic } from './traffic/realistic.mjs';
 import { takeTurn } from './turn.mjs';
 
-const knownKinds = [...taskKinds, SENDING, JOBS, LOOPS];
+const knownKinds = [...taskKinds, SENDING, JOBS, LOOPS, BULK];
 
 const say = (text) => log.step('bench', `${performance.now().toFixed(0).slice(0, -3).padStart(4)} s  ${text}`);
 
@@ -89,7 +90,7 @@ async function run(options) {
   const traffic = [realistic, add].find(({ id }) => id === options.traffic);
   if (traffic === undefined) throw new UsageError(`--traffic must be realistic or add, not "${options.traffic}"`);
   const isDistant = options.latency !== undefined;
-  const isComparison = options.kind?.every((name) => name === JOBS.id || name === LOOPS.id) === true;
+  const isComparison = options.kind?.every((name) => [JOBS.id, LOOPS.id, BULK.id].includes(name)) === true;
   // DBOS needs a download and PostgreSQL, so it runs only on request.
   const hasDbos = options.kind?.includes(JOBS.id) === true;
   if (!hasDbos && options.only?.includes('dbos')) throw new UsageError('--only: dbos runs only with --kind jobs');
@@ -124,6 +125,7 @@ async function run(options) {
     const sending = await measure(takeSendingTurn, includes(SENDING) ? sendersOf(chosen) : []);
     const jobs = await measure(takeJobsTurn, includes(JOBS) ? jobEntriesOf(chosen) : []);
     const loops = await measure(takeLoopsTurn, options.kind?.includes(LOOPS.id) ? loopEntriesOf(chosen) : []);
+    const bulk = await measure(takeBulkTurn, options.kind?.includes(BULK.id) ? bulkEntriesOf(chosen) : []);
     const distant = await measure(takeDistantTurn, isDistant ? distantEntriesOf(chosen) : []);
 
     const reads = ours ? await measureStatusReads(ours, environment, options) : undefined;
@@ -145,6 +147,7 @@ async function run(options) {
       sending,
       jobs,
       loops,
+      bulk,
       distant,
       reads,
       light,
@@ -158,7 +161,7 @@ async function run(options) {
     writeFileSync(file, `${JSON.stringify({ ...report, turns: Object.fromEntries(turns) }, undefined, 2)}\n`);
     console.log(markdown(report));
     const isCorrect =
-      [...rows, ...sending, ...jobs, ...loops, ...distant].every(({ wrong }) => wrong.length === 0) &&
+      [...rows, ...sending, ...jobs, ...loops, ...bulk, ...distant].every(({ wrong }) => wrong.length === 0) &&
       [...flat, ...kinds, reads, light].every((point) => !point?.wrong);
     return isCorrect ? 0 : 1;
   } finally {

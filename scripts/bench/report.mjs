@@ -60,7 +60,7 @@ function table(head, lines) {
 /** @returns {string} markdown */
 export function markdown(report) {
   const { machine, options, traffic, rows, flat, kinds, sending, jobs, distant, reads, light, idle, goals } = report;
-  const { loops = [] } = report;
+  const { loops = [], bulk = [] } = report;
   const parts = [`${machine}.`];
   const contenders = [
     `Medians of ${options.rounds} round(s) of ${traffic}:`,
@@ -145,6 +145,22 @@ export function markdown(report) {
           number(row.cpuSpreadPercent),
           number(row.redisMicroseconds, 1),
           number(row.receivedBytes),
+        ]),
+      ),
+    );
+  }
+  if (bulk.length > 0) {
+    parts.push(
+      `Actions on many items, medians of ${options.rounds} round(s):`,
+      table(
+        ['action, contender', 'items/s', 'CPU us/item', 'Redis us/item', 'commands/item', 'bytes read/item'],
+        bulk.map((row) => [
+          labelOf(row),
+          number(row.tasksPerSecond),
+          number(row.cpuMicroseconds),
+          number(row.redisMicroseconds),
+          number(row.commands, 1),
+          number(row.sentBytes),
         ]),
       ),
     );

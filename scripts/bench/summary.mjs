@@ -11,6 +11,8 @@ const figures = [
   'peakMebibytes',
   'promotedBytes',
   'receivedBytes',
+  'sentBytes',
+  'commands',
   'startUpMs',
   'roundTrips',
 ];
