@@ -41,7 +41,7 @@ export const OWN = {
   celeriac_hide_arguments: row(
     flag,
     false,
-    'Keep arguments and results out of logs. Messages have "..." as argsrepr and kwargsrepr, and bodies and results are not printed. Error messages are still printed.',
+    'Keep arguments and results out of logs. Messages have "..." as argsrepr and kwargsrepr, and results are not printed. Error messages are still printed.',
   ),
   celeriac_passed_headers: row(
     strings,
