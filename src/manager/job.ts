@@ -206,7 +206,10 @@ export function isHalfCancelled(job: Job, { record }: StoredJob): boolean {
 
 /** Returns a notice if the job that a cancel has returned had ended before it. */
 export function lateCancelNotice({ jobId, status }: Job): string | undefined {
-  return status === 'cancelled' ? undefined : `Job ${jobId} had already ${status}, so the cancel changed nothing.`;
+  if (status === 'cancelled') return undefined;
+  return FINAL_STATUSES.has(status)
+    ? `Job ${jobId} had already ${status}, so the cancel changed nothing.`
+    : `The run of job ${jobId} had already ended, so the cancel changed nothing. Its outcome is not stored yet. If its worker dies first, the job may run again.`;
 }
 
 /**

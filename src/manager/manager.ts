@@ -227,10 +227,9 @@ export class JobManager {
   /**
    * Cancels a job and the calls for which its steps wait, and deletes its checkpoint. If a failed job was resumed, this
    * cancels and returns the job that continues it. A cancel that comes too late changes nothing, and returns the job with
-   * the status `completed` or `failed`.
+   * the status `completed` or `failed`, or as `running` if its worker stores no outcome within 5 seconds of the call.
    *
    * @throws JobNotFoundError if the job does not exist.
-   * @throws JobConflictError if its run has ended, and its worker stores no outcome within 5 seconds.
    */
   async cancelJob(id: string): Promise<Job> {
     return this.#act('cancel', id, async () => (await this.#open()).stopping.cancel(id));

@@ -61,6 +61,7 @@ export class Stopping {
     return untilApplied(id, async () => {
       const found = await this.#inspectSettled(id);
       const { job } = found;
+      if (isEnding(found)) return getJob(id);
       if (job.status === 'completed' || (job.status === 'failed' && job.resumedAs === null)) return getJob(id);
       if (job.status === 'cancelled' && isCancelComplete(found)) {
         await store.cancelIfExpired(id);
@@ -73,18 +74,12 @@ export class Stopping {
 
   /**
    * Waits while a run is between its end and its outcome. A cancel is too late then, unless the worker dies, and the job runs
-   * again. Neither answer is known to be true before.
+   * again. If the outcome is overdue, the job is returned as running, because neither is known.
    */
   async #inspectSettled(id: string): Promise<Existing> {
     for (const startMs = performance.now(); ;) {
       const found = await this.#ports.reader.inspectExisting(id);
-      const isEnding = found.job.worker !== null && found.fields.has(FIELD.endMark);
-      if (!isEnding) return found;
-      if (performance.now() - startMs > ENDING_MS)
-        throw conflict(
-          found.job,
-          'cancelled yet: its run has ended, and its worker has not stored the outcome. Try again',
-        );
+      if (!isEnding(found) || performance.now() - startMs > ENDING_MS) return found;
       await sleep(POLL_INTERVAL_MS);
     }
   }
@@ -124,6 +119,10 @@ export class Stopping {
     await indexJobs(this.#ports, [cancelled]);
     return cancelled;
   }
+}
+
+function isEnding({ job, fields }: Existing): boolean {
+  return job.worker !== null && fields.has(FIELD.endMark);
 }
 
 /** Returns false for a job that is only revoked, whose run has yet to stop, or whose cancel was interrupted. */

@@ -43,8 +43,10 @@ const runner =
         const id = job.job_id;
         const after = await post<Job>(path`jobs/${id}/${verb}`, body);
         const subject = `The job ${labelOfJob(job)}`;
-        if (verb === 'cancel' && after.status !== 'cancelled')
-          throw new TooLate(`${subject} had already ${after.status}, so the cancel changed nothing.`);
+        if (verb === 'cancel' && after.status !== 'cancelled') {
+          const end = isActive(after) ? 'ended its run, whose outcome is not stored yet' : after.status;
+          throw new TooLate(`${subject} had already ${end}, so the cancel changed nothing.`);
+        }
         if (after.new_job_id !== undefined && route.value.id === id) location.hash = link('jobs', after.new_job_id);
         return { message: [subject, OUTCOMES[verb](after, id), ...(after.warnings ?? [])].join(' ') };
       },

@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { END, SET_RUN_FIELDS } from '../../../../src/features/jobs/store/access/transition-scripts.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, chain, JobManager } from '../../../../src/index.ts';
+import { lateCancelNotice } from '../../../../src/manager/job.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { calls, Proxy, type Held, type Matcher } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
@@ -100,11 +101,13 @@ test("a job that ignores its result sends its end before its mark's reply", asyn
   await isIdle();
 });
 
-test('a cancel is refused while the outcome of a run that has ended is overdue', async () => {
+test('a cancel changes nothing, and says so, while the outcome of a run that has ended is overdue', async () => {
   const holding = proxy.hold('reply', marks('overdue'));
   await send('overdue', 'returns', false);
   const held = await holding;
-  await expect(manager.cancelJob('overdue')).rejects.toThrow('its worker has not stored the outcome');
+  const job = await manager.cancelJob('overdue');
+  expect(job.status).toBe('running');
+  expect(lateCancelNotice(job)).toContain('the cancel changed nothing. Its outcome is not stored yet');
   held.pass();
   expect(await app.asyncResult('overdue').get()).toBe(1);
   await isIdle();
