@@ -22,7 +22,9 @@ export const canResume = ({ status, resumed_as, restarted_as }: Job): boolean =>
 
 const canPause = (job: Job): boolean => isActive(job) && !job.pause_requested;
 const canWithdraw = ({ pause_requested, is_pause_final }: Job): boolean => pause_requested && !is_pause_final;
-const canRestart = (job: Job): boolean => !isActive(job) && job.status !== 'resumed';
+const wasResumed = ({ status, resumed_as }: Job): boolean =>
+  status === 'resumed' || (status === 'failed' && resumed_as !== null);
+const canRestart = (job: Job): boolean => !isActive(job) && !wasResumed(job);
 const canCancel = (job: Job): boolean => isActive(job) || job.status === 'paused';
 
 /** The notice for each verb, from the job that the manager has returned. The page may have shown an earlier status. */
@@ -93,7 +95,7 @@ export function JobActions({ jobs, on, hasSavedNothing = false }: Props & { read
   if (![canPause, canWithdraw, canResume, canRestart, canCancel].some((applies) => jobs.every(applies)))
     return (
       <NoAction>
-        {jobs.every(({ status }) => status === 'resumed')
+        {jobs.every(wasResumed)
           ? 'A resumed or restarted job goes on as another job. Select that one.'
           : `No action applies to all of these jobs, which are ${LIST.format(new Set(jobs.map(stateOfJob)))}.`}
       </NoAction>

@@ -88,15 +88,14 @@ describe.each(['solo', 'prefork'])('a failed job in pool %s', (pool) => {
     await expectContinued('python');
   });
 
-  test('does not continue its chain after a restart, which says so, but can still be resumed', async () => {
+  test('does not continue its chain after a restart, which says so, and cannot be resumed', async () => {
     await failedChain('restarted');
     const { newId, stderr } = await command('restart', 'restarted');
     expect(stderr).toContain(`The chain and callbacks of job restarted will not go on after ${newId}`);
     await app.asyncResult(newId).get();
     await drain();
     expect([await did('restarted'), await stateOf('restarted-last')]).toEqual([['errback'], 'FAILURE']);
-    await manager.resumeJob('restarted');
-    await expectContinued('restarted');
+    await expect(manager.resumeJob('restarted')).rejects.toThrow(`it was restarted as ${newId}`);
   });
 
   test('leaves its chord failed when it is resumed, and says so', async () => {

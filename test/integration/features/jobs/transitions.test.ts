@@ -164,8 +164,9 @@ class Trial {
     const jobs = await this.finish();
     const restarts = jobs.filter(({ metadata, resumedFrom }) => 'restarted_from' in metadata && resumedFrom === null);
     expect(restarts.length).toBe(this.accepted.includes('restart') ? 1 : 0);
-    for (const step of ['a', 'b', 'c'])
-      expect(this.rows.filter((row) => row === step).length).toBeLessThanOrEqual(1 + restarts.length);
+    const runsOf = (step: string): number => this.rows.filter((row) => row === step).length;
+    for (const step of ['a', 'b', 'c']) expect(runsOf(step)).toBeLessThanOrEqual(1 + restarts.length);
+    if (this.stage === 'failed') expect(runsOf('c')).toBeLessThanOrEqual(1);
     for (const { jobId, status, state } of jobs) {
       const isIndexed = async () =>
         (await manager.app.broker.command('ZSCORE', keys.index('status', status), jobId)) !== null;
@@ -212,6 +213,7 @@ const TRANSITIONS: readonly Transition[] = [
   byManager('resume', 'paused', 'paused', 'resumed'),
   byManager('resume', 'failed', 'failed'),
   byManager('restart', 'paused', 'paused', 'resumed'),
+  byManager('restart', 'failed', 'failed'),
   byManager('restart', 'completed', 'completed'),
   byManager('cancel', 'running', 'running', 'cancelled'),
   byManager('cancel', 'waiting', 'running', 'cancelled'),
@@ -279,7 +281,6 @@ const PERMITTED: Partial<Record<JobStatus, readonly Action[]>> = {
   paused: ['pause', 'resume', 'restart', 'cancel'],
   resumed: ['pause', 'cancel'],
   running: ['pause', 'cancel'],
-  failed: ['restart'],
   completed: ['restart'],
   cancelled: ['restart', 'cancel'],
 };

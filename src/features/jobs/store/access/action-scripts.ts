@@ -86,9 +86,9 @@ export const RESUME = defineScript({
 
 export const RESTART = defineScript({
   file: 'features/jobs/store/lua/job-restart.lua',
-  call: (keys: JobKeys, action: Action, job: NewJob) => {
+  call: (keys: JobKeys, action: Action, job: NewJob, givenId: string) => {
     const { id } = job.entry;
-    return callOf(keys, action, [id, ...createArguments(job)], [keys.meta(id), keys.record(id)]);
+    return callOf(keys, action, [id, ...createArguments(job)], [keys.meta(id), keys.record(id), keys.record(givenId)]);
   },
   reply: isDone,
 });

@@ -122,9 +122,9 @@ export class JobActions {
     return RESUME.run(this.#redis, this.#keys, this.#action(job, resumed, resumed ? 'resumed' : null), successor);
   }
 
-  /** Creates the job that runs a finished job again. */
-  restart(job: InspectedJob, next: NewJob): Promise<boolean> {
-    return RESTART.run(this.#redis, this.#keys, this.#action(job, undefined, null), next);
+  /** Creates the job that runs a finished job again. @param givenId - that job's id, or the former id that the caller has used */
+  restart(job: InspectedJob, next: NewJob, givenId: string): Promise<boolean> {
+    return RESTART.run(this.#redis, this.#keys, this.#action(job, undefined, null), next, givenId);
   }
 
   /** Makes a failed job pending. The caller must then send its dead letter, and a manager does that if the caller dies. */
