@@ -78,10 +78,14 @@ export class TaskCounters implements TaskObserver {
   }
 
   ended(request: Request, outcome: Outcome): void {
-    const stats = this.#statsOf(request.headers.task);
-    if (!isSuspended(outcome)) stats.count(STATUS[outcome.kind]);
     const seconds = 'runtimeSeconds' in outcome ? outcome.runtimeSeconds : sinceStart(request);
-    if (seconds !== null) stats.duration.observe(seconds);
+    if (seconds !== null) this.#statsOf(request.headers.task).duration.observe(seconds);
+  }
+
+  /** A cancel overrules the handler's outcome, and so does a result that cannot be stored. */
+  settled({ headers, end, lateError }: Request, outcome: Outcome): void {
+    const kind = end?.kind === 'revoked' ? 'revoked' : lateError === undefined ? outcome.kind : 'failure';
+    if (kind !== 'retry' || !isSuspended(outcome)) this.#statsOf(headers.task).count(STATUS[kind]);
   }
 
   revoked(taskName: string): void {

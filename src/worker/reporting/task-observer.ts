@@ -7,6 +7,8 @@ export interface TaskObserver {
   reserved(request: Request): void;
   started(request: Request): void;
   ended(request: Request, outcome: Outcome): void;
+  /** Called when the run's end is stored, which may differ from its outcome. */
+  settled(request: Request, outcome: Outcome): void;
   /** Called when a task is revoked or expires before it starts. */
   revoked(taskName: string): void;
   /** Called when a message names a task that is not registered. */

@@ -22,3 +22,6 @@ export type OutcomeWithoutRun =
   | { readonly kind: 'joined'; readonly outcome: TaskMeta };
 
 export type DiscardReason = 'revoked' | 'expired' | 'duplicate';
+
+/** The end of a run whose outcome a cancel has overruled. */
+export const CANCELLED = { kind: 'revoked', reason: 'terminated', signum: null } as const;

@@ -39,7 +39,7 @@ import { accumulated } from '../canvas/accumulated.ts';
 import { signals } from '../../signals/signals.ts';
 import { needsEndCallbacks } from '../../tasks/hooks.ts';
 import { isSuspended, type SuccessOutcome } from '../../tasks/outcome/outcome.ts';
-import type { RequestOutcome } from '../request/end.ts';
+import { CANCELLED, type RequestOutcome } from '../request/end.ts';
 import type { GateResult } from '../request/gate-result.ts';
 import { isInstrumented } from '../../tasks/tracing/instruments.ts';
 import type { Request } from '../request/request.ts';
@@ -77,8 +77,6 @@ const POSTRUN_STATE: Readonly<Partial<Record<RequestOutcome['kind'], string>>> =
   timeout: 'FAILURE',
   lost: 'FAILURE',
 };
-
-const CANCELLED = { kind: 'revoked', reason: 'terminated', signum: null } as const;
 
 export class Settlement {
   readonly ports: SettlementPorts;

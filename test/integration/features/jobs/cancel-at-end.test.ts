@@ -5,6 +5,7 @@ import { END, SET_RUN_FIELDS } from '../../../../src/features/jobs/store/access/
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, chain, JobManager } from '../../../../src/index.ts';
 import { lateCancelNotice } from '../../../../src/manager/job.ts';
+import { TaskCounters } from '../../../../src/worker/metrics/task-counters.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { calls, Proxy, type Held, type Matcher } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
@@ -14,6 +15,7 @@ import { testWorker } from '../../../support/worker.ts';
 const redis = useRedis();
 const ran: string[] = [];
 const log: string[] = [];
+const observer = new TaskCounters();
 let proxy: Proxy;
 let app: Celeriac;
 let manager: JobManager;
@@ -35,7 +37,12 @@ beforeAll(async () => {
   served.task('ignores', { ...options, ignoreResult: true }, () => 1);
   served.task('throws', options, () => Promise.reject(new Error('no')));
   served.task('next', () => void ran.push('next'));
-  await testWorker(served).start();
+  served.task('pauses', { bind: true, job: true }, async (task) => {
+    await (await manager.parts()).store.cancel('pausing');
+    await task.pausePoint();
+  });
+  served.task('unstorable', () => ({ toJSON: () => JSON.parse('{') as unknown }));
+  await testWorker(served, { observer }).start();
 });
 
 const field = (id: string, name: string) => app.broker.command('HGET', keys.record(id), name);
@@ -44,6 +51,13 @@ const marks =
   (id: string): Matcher =>
   (command) =>
     calls(SET_RUN_FIELDS)(command) && command.includes(keys.record(id));
+
+/** Returns the statuses that the metrics have counted for a task since its counters were deleted. */
+async function counted(task: string): Promise<[string, number][]> {
+  const counts = () => [...(observer.tasks.get(task)?.ended ?? [])].filter(([, count]) => count > 0);
+  await until('the count', () => counts().length > 0);
+  return counts();
+}
 
 async function send(taskId: string, task: string, isChained: boolean): Promise<void> {
   ran.length = 0;
@@ -71,8 +85,10 @@ describe.each([
     async (action) => {
       const [id, held] = await heldAtMark('command');
       expect((await manager.cancelJob(id)).status).toBe('cancelled');
+      observer.tasks.delete(task);
       held[action]();
       await isIdle();
+      expect(await counted(task)).toEqual([['REVOKED', 1]]);
       expect(await manager.getJob(id)).toMatchObject({ status: 'cancelled', state: 'REVOKED' });
       expect([await field(id, 'ended_as'), ran]).toEqual(['cancelled', []]);
       if (isChained) await expect(app.asyncResult(`after-${id}`).get()).rejects.toThrow('terminated');
@@ -111,6 +127,15 @@ test('a cancel changes nothing, and says so, while the outcome of a run that has
   held.pass();
   expect(await app.asyncResult('overdue').get()).toBe(1);
   await isIdle();
+});
+
+test.each([
+  ['pausing', 'pauses', 'REVOKED'],
+  ['plain', 'unstorable', 'FAILURE'],
+])('the metrics count the stored state of a %s run that ends otherwise than its handler', async (id, task, state) => {
+  await send(id, task, false);
+  expect(await counted(task)).toEqual([[state, 1]]);
+  expect(await app.asyncResult(id).state()).toBe(state);
 });
 
 test('a job whose outcome Redis has refused can be cancelled', async () => {
