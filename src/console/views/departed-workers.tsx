@@ -53,7 +53,7 @@ export function DepartedWorkerView({ id, params: { cursor } }: Route) {
         </Loaded>
       </Page>
     );
-  const lost = lostTasksOf(worker);
+  const lost = lostTasksOf(worker).filter(({ is_job }) => !is_job);
   return (
     <Page
       title={titleOf(worker)}
@@ -126,19 +126,20 @@ function ReceivedTasks({
 }
 
 function Fate({
-  task: { state, note, worker, exception },
+  task: { id, state, note, worker, exception, is_job: isJob },
   departed,
 }: {
   task: Api<'ReceivedTaskList'>['tasks'][number];
   departed: string;
 }) {
   const successor = worker !== null && worker !== departed && `Worker ${worker} took it over.`;
+  const job = isJob && <a href={link('jobs', id)}>Open job</a>;
   // Its note would repeat the head of the page in each row.
-  if (state === 'LOST' && !successor) return <>No message is left, so it does not run again by itself.</>;
+  if (state === 'LOST' && !successor) return <>No message is left, so it does not run again by itself. {job}</>;
   return (
     <>
       {note?.replace(`Worker ${departed} died. `, '') ?? successor}{' '}
-      {exception !== null && <code class="bad">{exception}</code>}
+      {exception !== null && <code class="bad">{exception}</code>} {job}
     </>
   );
 }

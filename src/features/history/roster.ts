@@ -32,6 +32,8 @@ export interface UnfinishedTask {
   readonly note: string | null;
   /** The meaning of `note` as a code. */
   readonly reason?: StateReason | undefined;
+  /** Set for a failed or lost job, which is resumed or restarted instead of rerun. */
+  readonly isJob?: true;
 }
 
 /** One process of a worker. A restart under the same node name is another process. Times are Unix milliseconds. */

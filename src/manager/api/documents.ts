@@ -341,6 +341,11 @@ export const WorkflowDocument = z
   })
   .meta({ id: 'Workflow' });
 
+const isFailedJob = z
+  .literal(true)
+  .optional()
+  .describe('Set for a failed or lost job, which is resumed instead of rerun');
+
 export const DepartedWorkerList = z.object({
   workers: z.array(
     z.object({
@@ -361,6 +366,7 @@ export const DepartedWorkerList = z.object({
             id: z.string(),
             name: nullableString,
             was_running: z.boolean().describe('False if the worker had only prefetched it'),
+            is_job: isFailedJob,
             state,
             worker: nullableString,
             note,
@@ -403,7 +409,7 @@ export const PastTask = z
     eta: stringOrAbsent,
     root_id: z.string(),
     parent_id: stringOrAbsent,
-    is_job: z.literal(true).optional().describe('Set for a failed or lost job, which is resumed instead of rerun'),
+    is_job: isFailedJob,
     steps: z.array(
       z.object({
         state,
@@ -464,6 +470,7 @@ export const PastTaskDocument = z.object({
 export const ReceivedTaskList = z.object({
   tasks: z.array(
     PastTask.pick({ id: true, name: true, state: true, worker: true, note: true, exception: true }).extend({
+      is_job: isFailedJob,
       stage: z.enum(['running', 'waiting', 'ended']).describe('How far the worker had come with it when it left'),
       time: from('atMs', time).describe('When it reached that stage'),
     }),

@@ -105,7 +105,7 @@ export class Health {
   #read(discovery: Discovery): Promise<Symptoms> {
     const app = this.#app;
     const past = app.history.past();
-    const deaths = past.then((known) => departedWorkers(known).filter(isRecentlyLost));
+    const deaths = past.then((known) => app.history.withLostJobs(departedWorkers(known).filter(isRecentlyLost)));
     const records = past.then(async (known) =>
       withCorrectedTimes(await app.history.withContinuedJobs(known.tasks()), known.workers),
     );

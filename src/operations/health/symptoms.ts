@@ -178,7 +178,7 @@ export interface Death {
   readonly name: string;
   readonly sinceMs: number;
   readonly wasRestarted: boolean;
-  readonly tasks: readonly Pick<UnfinishedTask, 'id' | 'state'>[];
+  readonly tasks: readonly Pick<UnfinishedTask, 'id' | 'state' | 'isJob'>[];
   readonly unknowns: readonly unknown[];
 }
 

@@ -14,6 +14,8 @@ const MAX_READ_MS = 2000;
 
 type Fate = 'resumed' | 'restarted' | 'still-failed' | 'no-job';
 
+type ListedTask = Pick<TaskRecord, 'id' | 'state' | 'atMs'>;
+
 export class ContinuedJobs {
   readonly #ports: () => OperationsPorts;
   /** The fates by failure. Only the jobs that are still failed are read again. */
@@ -24,7 +26,7 @@ export class ContinuedJobs {
   }
 
   /** @param isWhole - true if these are all tasks of the history, so that any others can be forgotten */
-  async apply(tasks: readonly TaskRecord[], isWhole = true): Promise<TaskRecord[]> {
+  async apply<Task extends ListedTask>(tasks: readonly Task[], isWhole = true): Promise<Task[]> {
     const failed = tasks.filter(hasFailed);
     if (isWhole && this.#fates.size > 2 * failed.length) this.#fates.clear();
     const open = failed.filter((task) => (this.#fates.get(keyOf(task)) ?? 'still-failed') === 'still-failed');
@@ -36,7 +38,7 @@ export class ContinuedJobs {
     });
   }
 
-  async #read(tasks: readonly TaskRecord[]): Promise<void> {
+  async #read(tasks: readonly ListedTask[]): Promise<void> {
     const store = await jobStoreOf(this.#ports());
     if (store === null) return;
     const { redis, keys } = store;
@@ -53,5 +55,5 @@ export class ContinuedJobs {
   }
 }
 
-const hasFailed = ({ state }: TaskRecord): boolean => state === 'FAILURE' || state === 'LOST';
-const keyOf = ({ id, atMs }: TaskRecord): string => `${atMs} ${id}`;
+const hasFailed = ({ state }: ListedTask): boolean => state === 'FAILURE' || state === 'LOST';
+const keyOf = ({ id, atMs }: ListedTask): string => `${atMs} ${id}`;

@@ -212,7 +212,14 @@ export class TaskHistory {
 
   /** Returns the workers that a manager has seen die or shut down in the last 7 days, the latest first. */
   async departedWorkers(): Promise<DepartedWorker[]> {
-    return departedWorkers(await this.past());
+    return this.withLostJobs(departedWorkers(await this.past()));
+  }
+
+  /** Returns the workers with their lost jobs as the lists of tasks show them. @internal */
+  withLostJobs(workers: readonly DepartedWorker[]): Promise<DepartedWorker[]> {
+    return Promise.all(
+      workers.map(async (each) => ({ ...each, tasks: await this.#continued.apply(each.tasks, false) })),
+    );
   }
 
   /** Removes an entry from `departedWorkers`, and returns it. Returns null if there is none with this id. */
@@ -425,9 +432,9 @@ export class TaskHistory {
     return whyObsolete(this.#ports(), taskId);
   }
 
-  /** Returns all these tasks of the history as its lists show them. @internal */
-  withContinuedJobs(tasks: Iterable<TaskRecord>): Promise<TaskRecord[]> {
-    return this.#continued.apply([...tasks]);
+  /** Returns all tasks of the history, or else some, as its lists show them. @internal */
+  withContinuedJobs<Task extends TaskRecord>(tasks: Iterable<Task>, isWhole = true): Promise<Task[]> {
+    return this.#continued.apply([...tasks], isWhole);
   }
 
   #searches(): Searches {

@@ -1,6 +1,7 @@
 /** The console shows what is true of a job, and each of its buttons does what it says. With a Python worker and Celery's beat. */
-import { afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { Locator, Page } from 'playwright-core';
+import type { WorkerProcess } from '../../../src/features/history/roster.ts';
 import { Celeriac, chain, RedBeat, type Job, type JobManager } from '../../../src/index.ts';
 import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
@@ -355,6 +356,30 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     expect(await operator.action('Run again').count()).toBe(0);
     await operator.open(`errors?search=${id}`);
     await operator.sees(/^No failure/u);
+  });
+
+  test("a dead worker's page reruns its lost tasks without the jobs, which leave once they are resumed", async () => {
+    await failedOrder('lost-job');
+    const process = { id: 'dead', name: 'dead@h', language: 'node', pid: 1, status: 'lost', active: 2 };
+    const run = { name: 'order', wasRunning: true, atMs: Date.now(), state: 'LOST', worker: 'dead@h', note: null };
+    const tasks = ['lost-job', 'lost-task'].map((id) => ({ ...run, id }));
+    const { history } = jobs.app;
+    const read = history.past.bind(history);
+    const dead = { ...process, tasks, fromMs: run.atMs, startedMs: null, lastSeenMs: run.atMs };
+    const past = jest.spyOn(history, 'past').mockImplementation(async () => {
+      const known = await read();
+      return { ...known, task: () => undefined, workers: [...known.workers, dead as unknown as WorkerProcess] };
+    });
+    try {
+      await operator.open('workers/dead');
+      await operator.button('Run lost tasks again: 1 task').waitFor();
+      expect(await page.getByRole('link', { name: 'Open job' }).getAttribute('href')).toBe('#/jobs/lost-job');
+      await jobs.resumeJob('lost-job');
+      expect((await history.departedWorkers())[0]?.tasks.map(({ state }) => state)).toEqual(['RESUMED', 'LOST']);
+    } finally {
+      await operator.open('jobs');
+      past.mockRestore();
+    }
   });
 
   releaseTest('the overview stops asking for reruns once they have succeeded', async () => {

@@ -463,6 +463,11 @@ test("a dead worker's row and its chord's row give the same step for a lost part
   expect(steps('part', 'other')[0]).toContain('run the lost tasks again');
 });
 
+test("a dead worker's row asks for the resume of a lost job, and not for its rerun", () => {
+  const [row] = derive({ deaths: [{ ...death(10), tasks: [{ id: 'job', state: 'LOST', isJob: true }] }] });
+  expect(row?.next).toMatch(/^resume or restart the lost jobs\./iu);
+});
+
 test.each([
   ['only its last report knows', { source: 'settings', canRun: false }, true],
   ['the app still has', { source: 'settings', canRun: true }, false],

@@ -47,8 +47,9 @@ export const INCIDENT_OPERATIONS = [
       const process = past.workers.find((each) => each.id === id);
       if (process === undefined) return null;
       const all = receivedTasks(process, past);
+      const page = all.slice(offset, offset + limit).map(({ task, stage, atMs }) => ({ ...task, stage, atMs }));
       return {
-        tasks: all.slice(offset, offset + limit).map(({ task, stage, atMs }) => ({ ...task, stage, atMs })),
+        tasks: await app.history.withContinuedJobs(page, false),
         total: all.length,
         coverage: await coverageOfTasks(app, { since: new Date(process.fromMs) }, {}),
       };

@@ -6,6 +6,7 @@ import { THRESHOLDS } from '../thresholds.ts';
 
 const CHORD_REMEDY = 'revoke the lost parts, and send their whole chord again';
 const TASK_REMEDY = 'run the lost tasks again or revoke them';
+const JOB_REMEDY = 'resume or restart the lost jobs';
 const PREVENTION = 'With task_acks_late, a task survives its worker';
 
 export function workerConditions(symptoms: Symptoms): Condition[] {
@@ -108,14 +109,16 @@ function died(deaths: readonly Death[], parts: ReadonlySet<string>, nowMs: numbe
   const next =
     lost.length === 0
       ? `check its log and its tasks. Then ${wasRestarted ? '' : 'start it again, or '}dismiss it`
-      : `${remedyFor(lost, parts)}. ${PREVENTION}`;
+      : `${remedyFor(lost, parts, new Set(tasks.flatMap(({ id, isJob }) => (isJob ? id : []))))}. ${PREVENTION}`;
   return [condition('lost-worker', affected + recent.length > 0 ? 'warning' : 'info', { ...details, next })];
 }
 
 /** A part that runs again cannot complete its chord, so it needs the step that the chord's own row gives. */
-function remedyFor(lost: readonly string[], parts: ReadonlySet<string>): string {
-  if (lost.every((id) => parts.has(id))) return CHORD_REMEDY;
-  return lost.some((id) => parts.has(id)) ? `for chords, ${CHORD_REMEDY}. Otherwise ${TASK_REMEDY}` : TASK_REMEDY;
+function remedyFor(lost: readonly string[], parts: ReadonlySet<string>, jobs: ReadonlySet<string>): string {
+  const others = lost.filter((id) => !parts.has(id));
+  if (others.length === 0) return CHORD_REMEDY;
+  const remedy = [...new Set(others.map((id) => (jobs.has(id) ? JOB_REMEDY : TASK_REMEDY)))].join(', and ');
+  return others.length < lost.length ? `for chords, ${CHORD_REMEDY}. Otherwise ${remedy}` : remedy;
 }
 
 function moreWorkers(rest: readonly Condition[]): Condition[] {
