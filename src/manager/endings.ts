@@ -13,10 +13,9 @@ import {
   closeJob,
   finishIdleJob,
   STATUS_OF_STATE,
-  type IdleJobOutcome,
   type IdleJobPorts,
 } from '../features/jobs/store/lifecycle/ending.ts';
-import { beginIdleCancel } from '../features/jobs/store/lifecycle/idle-cancels.ts';
+import { finishIdleCancel } from '../features/jobs/store/lifecycle/idle-cancels.ts';
 import type { JobStatus } from '../features/jobs/store/format/status.ts';
 import { nowIso, type JobStore } from '../features/jobs/store/access/store.ts';
 import { PythonError, toWireException } from '../protocol/exceptions.ts';
@@ -54,9 +53,8 @@ export class JobFinalizer {
 
   /** Ends a cancelled job that has no message. */
   async cancelStopped(id: string): Promise<void> {
-    const { app, store } = this.#ports;
-    await beginIdleCancel(store, id, (lock) => PythonLockServers.of(app).release(lock));
-    await this.#finalize(id, CANCELLED);
+    const { app, store, backend } = this.#ports;
+    await finishIdleCancel({ store, backend, follow: this.follow }, PythonLockServers.of(app), id);
     await app.control.revoke(id).catch((error: unknown) => {
       app.logger.warn(`Job ${id} is cancelled, but no worker could be asked to send taskRevoked`, { error });
     });
@@ -67,12 +65,14 @@ export class JobFinalizer {
    * called, so that none is ever called twice.
    */
   async failLost(id: string): Promise<void> {
+    const { store, backend } = this.#ports;
     // A user may have resumed the job after its worker was found dead. The work then continues as a new job, whose id
     // is in `resumedAs`, so do not store a failure.
-    if ((await this.#ports.store.readOne(id)).record?.resumedAs != null) return;
+    if ((await store.readOne(id)).record?.resumedAs != null) return;
     const text = `Worker of job ${id} is gone, and its message was acknowledged.`;
     const error = new PythonError('WorkerLostError', [text], { module: 'billiard.exceptions' });
-    await this.#finalize(id, { state: FAILURE, exception: toWireException(error) });
+    const end = { state: FAILURE, exception: toWireException(error) } as const;
+    await finishIdleJob({ store, backend, follow: this.follow }, id, await store.messageIfValid(id), end);
   }
 
   /**
@@ -95,11 +95,6 @@ export class JobFinalizer {
     const ports = { app, backend, logger: app.logger, runtime: localRuntime(app, FEATURES) };
     return followCancelled(task, exception, ports, state);
   };
-
-  async #finalize(id: string, end: IdleJobOutcome): Promise<void> {
-    const { store, backend } = this.#ports;
-    await finishIdleJob({ store, backend, follow: this.follow }, id, await store.messageIfValid(id), end);
-  }
 }
 
 function expiredOutcome(status: JobStatus): Pick<ResultRecord, 'state' | 'result' | 'traceback'> {

@@ -15,6 +15,7 @@ import type { Celeriac } from '../app/app.ts';
 import type { ApplyOptions, Task } from '../client/task.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { InputError, JobConflictError, JobNotFoundError } from '../errors.ts';
+import { PythonLockServers } from '../features/admission/unique/python-lock-servers.ts';
 import { readCheckpoint, savedAtOf } from '../features/jobs/store/format/checkpoint-format.ts';
 import { jobsRedis } from '../features/jobs/store/access/jobs-redis.ts';
 import { failureEraser } from '../features/history/forget-failure.ts';
@@ -415,6 +416,7 @@ export class JobManager {
       config: app.config,
       logger: app.logger,
       follow: finalizer.follow,
+      pythonLocks: PythonLockServers.of(app),
     };
     const repair = new Repair({
       upkeep: (signal) => Promise.all([new Upkeep(shared).run(signal), serveUnattended(shared, signal)]),

@@ -3,6 +3,7 @@ import { openJobStore } from '../../src/features/jobs/store/access/open-store.ts
 import { FIELD } from '../../src/features/jobs/store/format/record.ts';
 import type { JobStore } from '../../src/features/jobs/store/access/store.ts';
 import type { IdleJobPorts } from '../../src/features/jobs/store/lifecycle/ending.ts';
+import { PythonLockServers } from '../../src/features/admission/unique/python-lock-servers.ts';
 import { Upkeep } from '../../src/features/jobs/upkeep/upkeep.ts';
 import type { Celeriac } from '../../src/index.ts';
 
@@ -15,7 +16,8 @@ export async function checkTwice(
   const store = (await openJobStore(app)) as JobStore;
   const { redis, keys } = store;
   const { broker, config, logger } = app;
-  const upkeep = new Upkeep({ store, backend: await app.backend(), broker, config, logger, follow });
+  const pythonLocks = PythonLockServers.of(app);
+  const upkeep = new Upkeep({ pythonLocks, store, backend: await app.backend(), broker, config, logger, follow });
   const { signal } = new AbortController();
   for (let search = 0; search < 2; search += 1) {
     for (const id of (await redis.command('ZRANGE', keys.index('kept'), 0, -1)) as string[]) {

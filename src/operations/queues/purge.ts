@@ -11,13 +11,14 @@ import { followCancelled } from '../../canvas/follow-ups/cancelled.ts';
 import { InvalidTaskError } from '../../errors.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { MAX_PURGED_IDS, recordPurged } from '../../features/history/purged-tasks.ts';
+import { PURGED } from '../../features/jobs/store/lifecycle/ending.ts';
 import { CHILD_MARK, isChildId } from '../../protocol/child-ids.ts';
 import { METADATA_HEADER, METADATA_KEYWORD } from '../../protocol/job-message.ts';
 import { CALL_HEADER } from '../../protocol/origin.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
 import { base64Forms, bodyOf } from '../../canvas/unsent-ids.ts';
 import type { OperationsPorts } from '../base/ports.ts';
-import { endPurgedJobs, hasUnstartedJobs, PURGED } from './purged-jobs.ts';
+import { endPurgedJobs, hasUnstartedJobs } from './purged-jobs.ts';
 
 /**
  * Substrings that identify a message that belongs to a group or has a chain in its body. Each is listed with and
@@ -56,6 +57,7 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
   const noteFailure = (error: unknown): undefined => {
     if (!(error instanceof InvalidTaskError)) failure = error;
   };
+  const notifyJob = (message: Message): Promise<void> => failFollowers(message).catch(noteFailure);
   const ids: string[] = [];
   const purged = await new Places(redis, settings).purge(queues, {
     containing: [...CANVAS_MARKERS, CHILD_MARK, ...JOB_MARKERS],
@@ -63,7 +65,7 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
     needsAll: async () => failure === undefined && (await hasUnstartedJobs(ports).catch(noteFailure)) === true,
     async onPurged(messages) {
       for (const { taskId } of messages) if (taskId !== null && ids.length < MAX_PURGED_IDS) ids.push(taskId);
-      const others = failure === undefined ? await endPurgedJobs(ports, messages).catch(noteFailure) : [];
+      const others = failure === undefined ? await endPurgedJobs(ports, messages, notifyJob).catch(noteFailure) : [];
       for (const message of others ?? []) if (failure === undefined) await notify(message).catch(noteFailure);
     },
   });

@@ -7,25 +7,22 @@ import { retryPolicy } from '../../backend/retry-policy.ts';
 import type { Message } from '../../broker/places/place.ts';
 import { followCancelled } from '../../canvas/follow-ups/cancelled.ts';
 import { bodyOf } from '../../canvas/unsent-ids.ts';
-import { TaskRevokedError } from '../../errors.ts';
 import { untilApplied, type InspectedJob } from '../../features/jobs/store/access/actions.ts';
 import { Members } from '../../features/jobs/store/access/members.ts';
-import type { JobStore, StoredJob } from '../../features/jobs/store/access/store.ts';
+import { nowIso, type JobStore, type StoredJob } from '../../features/jobs/store/access/store.ts';
 import { FIELD } from '../../features/jobs/store/format/record.ts';
 import { readStatus } from '../../features/jobs/store/format/status.ts';
-import { CANCELLED, finishIdleJob, type IdleJobPorts } from '../../features/jobs/store/lifecycle/ending.ts';
+import { finishIdleJob, PURGED, type IdleJobPorts } from '../../features/jobs/store/lifecycle/ending.ts';
+import { finishIdleCancel } from '../../features/jobs/store/lifecycle/idle-cancels.ts';
 import { keepLastProgress } from '../../features/jobs/store/lifecycle/last-progress.ts';
 import { continuedJobs, ownerOf } from '../../features/jobs/store/resumes/resume-links.ts';
 import { messageLoss } from '../../features/jobs/upkeep/lost-jobs.ts';
-import { toWireException } from '../../protocol/exceptions.ts';
 import { CALL_HEADER } from '../../protocol/origin.ts';
-import { REVOKED } from '../../protocol/states.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
-import { annotated } from '../../tasks/annotations.ts';
-import { pythonTasks } from '../../tasks/python-tasks.ts';
 import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
 
-export const PURGED = { state: REVOKED, exception: toWireException(new TaskRevokedError('purged')) } as const;
+/** Notifies the chord and chain in a message. */
+type Notify = (message: Message) => Promise<void>;
 
 /** Returns true if any job may wait for its first start. Its message need not show that it is a job. */
 export async function hasUnstartedJobs(ports: OperationsPorts): Promise<boolean> {
@@ -36,7 +33,11 @@ export async function hasUnstartedJobs(ports: OperationsPorts): Promise<boolean>
 }
 
 /** Returns the other messages, whose chords and chains have not been notified. */
-export async function endPurgedJobs(ports: OperationsPorts, messages: readonly Message[]): Promise<Message[]> {
+export async function endPurgedJobs(
+  ports: OperationsPorts,
+  messages: readonly Message[],
+  notify: Notify,
+): Promise<Message[]> {
   const store = await jobStoreOf(ports, ports.revoke);
   if (store === null) return [...messages];
   const { redis, keys } = store;
@@ -46,7 +47,8 @@ export async function endPurgedJobs(ports: OperationsPorts, messages: readonly M
   const others: Message[] = [];
   for (const [at, message] of messages.entries()) {
     const id = ids[at] as string;
-    const attempt = async (): Promise<boolean | null> => endJob(ports, store, await store.actions.inspect(id), message);
+    const attempt = async (): Promise<boolean | null> =>
+      endJob(ports, store, await store.actions.inspect(id), message, notify);
     if (Number(counts[at]) === 0 || !(await untilApplied(id, attempt))) others.push(message);
   }
   return others;
@@ -58,6 +60,7 @@ async function endJob(
   store: JobStore,
   job: InspectedJob,
   purged: Message,
+  notify: Notify,
 ): Promise<boolean | null> {
   const { id, meta, record } = job.stored;
   const status = readStatus(meta?.status);
@@ -69,48 +72,48 @@ async function endJob(
     followCancelled(task, exception, await ports.followUps(), state);
   const idle = { store, backend: await ports.backend(), follow };
   const message = await store.messageIfValid(id);
+  // Only the purged message has this job's canvas, so no other process could notify it, and no resume can continue it.
+  if (message === null) await notify(purged);
   const formerIds = await continuedJobs(store, id, message?.headers ?? {}, ownerOf(job.stored));
   // A job that resumes another has that job's work before it starts.
   const hasBegun = (record?.startedAt ?? meta.started_at ?? meta.resumed_from) != null;
-  const loss = hasBegun && status !== 'cancelled' ? messageLoss(id, 'was purged') : null;
-  const outcome = loss ?? (status === 'cancelled' ? CANCELLED : PURGED);
-  if (loss !== null) await keepLastProgress(idle, id, formerIds);
-  if (!(await store.actions[loss === null ? 'cancel' : 'fail'](job, outcome.exception))) return null;
-  if (loss !== null) ports.logger.error(loss.text);
-  await releasePythonLock(ports, store, [...formerIds, id], purged, hasBegun);
-  await finishIdleJob(idle, id, message, outcome);
-  return message !== null;
+  const pythonLock = await pythonLockOf(ports, store, [...formerIds, id], purged, hasBegun);
+  if (!hasBegun || status === 'cancelled') {
+    // As a shelved job, it is known to have no message. So a manager or the upkeep ends it if this process dies.
+    const fields = { shelvedAt: nowIso(), ...(pythonLock !== null && { pythonLock }) };
+    if (!(await store.actions.cancel(job, PURGED.exception, fields))) return null;
+    await finishIdleCancel(idle, ports.pythonLocks(), id);
+    return true;
+  }
+  const loss = messageLoss(id, 'was purged');
+  await keepLastProgress(idle, id, formerIds);
+  if (!(await store.actions.fail(job, loss.exception))) return null;
+  ports.logger.error(loss.text);
+  if (pythonLock !== null) await ports.pythonLocks().release(pythonLock);
+  await finishIdleJob(idle, id, message, loss);
+  return true;
 }
 
 /**
- * Releases a job's `pythonLock`. A pause has stored the lock, so that a process without the task can do that too.
+ * Returns a job's `pythonLock`. A pause has stored it, so that a process without the task knows it too.
  *
  * @param ids - the ids of the job and of those that it continues
  */
-async function releasePythonLock(
-  { config, tasks, pythonLocks }: OperationsPorts,
+async function pythonLockOf(
+  { config, pythonLocks }: OperationsPorts,
   { redis, keys }: JobStore,
   ids: readonly string[],
   { envelope }: Message,
   hasBegun: boolean,
-): Promise<void> {
+): Promise<string | null> {
   const stored = await redis.pipeline(ids.map((id) => ['HGET', keys.record(id), FIELD.pythonLock]));
   const kept = stored.findLast((lock) => typeof lock === 'string');
-  if (kept !== undefined) return pythonLocks().release(kept);
+  if (kept !== undefined) return kept;
   const body = await bodyOf(envelope, config);
-  if (body === null) return;
+  if (body === null) return null;
   const headers = readHeaders(envelope);
   const { id, task } = headers;
-  const registered = tasks.find(task);
-  const definition = registered && annotated(registered, config.taskAnnotations);
-  const lock =
-    definition?.options.pythonLock ?? pythonTasks(config.celeriacPythonTasks, tasks.optionTable).get(task)?.lock;
-  // With `unlockBeforeRun`, a later call may have acquired the lock since the job's start.
-  if (lock === undefined || (hasBegun && lock.unlockBeforeRun === true)) return;
-  const parameters = definition?.parameters ?? [];
-  const message = { id, task, parameters, envelope, headers, body, hasPredecessors: ids.length > 1 };
-  const held = await pythonLocks().describe(lock, message);
-  if (held !== null) await pythonLocks().release(held);
+  return pythonLocks().describeIdle({ id, task, envelope, headers, body, hasPredecessors: ids.length > 1 }, hasBegun);
 }
 
 /** Returns true if the purged message was only a copy: the job is stored for a resume, was resumed, waits or runs. */

@@ -5,6 +5,7 @@
 import { openJobStore } from '../../../src/features/jobs/store/access/open-store.ts';
 import { FIELD } from '../../../src/features/jobs/store/format/record.ts';
 import type { JobStore } from '../../../src/features/jobs/store/access/store.ts';
+import { PythonLockServers } from '../../../src/features/admission/unique/python-lock-servers.ts';
 import { Upkeep } from '../../../src/features/jobs/upkeep/upkeep.ts';
 import type { Celeriac } from '../../../src/index.ts';
 
@@ -29,7 +30,16 @@ export async function checkRevokedJobs(app: Celeriac): Promise<void> {
     for (const marker of (await redis.command('KEYS', keys.upkeep(kind, '*'))) as string[])
       await redis.command('DEL', marker);
   const { broker, config, logger } = app;
-  const upkeep = new Upkeep({ store, backend: await app.backend(), broker, config, logger, follow: async () => {} });
+  const pythonLocks = PythonLockServers.of(app);
+  const upkeep = new Upkeep({
+    pythonLocks,
+    store,
+    backend: await app.backend(),
+    broker,
+    config,
+    logger,
+    follow: async () => {},
+  });
   const { signal } = new AbortController();
   await upkeep.round(signal);
   await upkeep.search(signal);

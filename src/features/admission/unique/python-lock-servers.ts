@@ -3,14 +3,18 @@ import { settingWithOrigin, type Config } from '../../../config/config.ts';
 import type { LogFields, Logger } from '../../../log.ts';
 import { parseRedisTarget, type RedisTarget } from '../../../redis/address/url.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
+import { annotated } from '../../../tasks/annotations.ts';
 import type { PythonLock } from '../../../tasks/options/feature-types.ts';
+import { pythonTasks } from '../../../tasks/python-tasks.ts';
+import type { TaskRegistry } from '../../../tasks/registry.ts';
 import { withTimeout } from '../../../util/async/with-timeout.ts';
-import { pythonLockKeys, type LockedMessage } from './python-lock.ts';
+import { hasExactNumbers, pythonLockKeys, type LockedMessage, type StoredCall } from './python-lock.ts';
 
 export interface LockServersApp {
   readonly config: Config;
   readonly logger: Logger;
   readonly broker: RedisPort;
+  readonly registry: TaskRegistry;
   /** Opens a Redis connection that is closed together with the app. */
   connectTo(target: RedisTarget): RedisPort;
 }
@@ -70,6 +74,32 @@ export class PythonLockServers {
       this.#app.logger.error(unreleasedMessage(named, error), logFields);
       return null;
     }
+  }
+
+  /**
+   * Like `describe`, outside a run. Returns null if this app knows no lock of the task.
+   * @param mayHaveStarted - with `unlockBeforeRun`, a later call may have acquired the lock since the start
+   */
+  async describeIdle(message: Omit<LockedMessage, 'parameters'>, mayHaveStarted: boolean): Promise<string | null> {
+    const { config, registry } = this.#app;
+    const registered = registry.find(message.task);
+    const definition = registered && annotated(registered, config.taskAnnotations);
+    const lock =
+      definition?.options.pythonLock ??
+      pythonTasks(config.celeriacPythonTasks, registry.optionTable).get(message.task)?.lock;
+    if (lock === undefined || (mayHaveStarted && lock.unlockBeforeRun === true)) return null;
+    return this.describe(lock, { ...message, parameters: definition?.parameters ?? [] });
+  }
+
+  /** Returns the lock of a job that a worker of 1.4.6 has paused, or null unless its message shows that for certain. */
+  async describeStored(id: string, call: StoredCall): Promise<string | null> {
+    if (!hasExactNumbers(call)) return null;
+    const headers = { custom: call.headers, retries: 0 };
+    // An attempt on a Python worker leaves no trace in the message.
+    return this.describeIdle(
+      { id, task: call.task, envelope: null, headers, body: call, hasPredecessors: false },
+      true,
+    );
   }
 
   /** Logs an error instead of rejecting. @param lock - a `HeldLock` as JSON */

@@ -3,17 +3,24 @@
  * longest for their check. A check keeps or releases the job, renews what it needs (renewals.ts), and looks for its
  * message (lost-jobs.ts). A process may die at any point of a round, because the next check of each job does it all again.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { Config } from '../../../config/config.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
 import { lastSuccessor } from '../store/resumes/current-job.ts';
 import { VALUE_COUNT } from '../store/format/journal-fields.ts';
-import type { JobStatus } from '../store/format/status.ts';
+import { readStatus, type JobStatus } from '../store/format/status.ts';
+import { finishIdleJob } from '../store/lifecycle/ending.ts';
+import { finishIdleCancel, type JobLocks } from '../store/lifecycle/idle-cancels.ts';
 import { parseTimestamp } from '../store/access/store.ts';
 import { KeptJobs, type KeptJob } from './lifetime.ts';
-import { LostJobs, needsMessage, type LostJobsPorts } from './lost-jobs.ts';
+import { LostJobs, messageLoss, needsMessage, type LostJobsPorts } from './lost-jobs.ts';
 import { Renewals } from './renewals.ts';
+
+interface UpkeepPorts extends LostJobsPorts {
+  readonly pythonLocks: JobLocks;
+}
 
 const MAX_ROUND_SECONDS = 60;
 const MIN_ROUND_SECONDS = 0.25;
@@ -42,7 +49,7 @@ export function roundSeconds(config: Config): number {
 }
 
 export class Upkeep {
-  readonly #ports: LostJobsPorts;
+  readonly #ports: UpkeepPorts;
   readonly #kept: KeptJobs;
   readonly #lost: LostJobs;
   readonly #lifetimeMs: number;
@@ -51,7 +58,7 @@ export class Upkeep {
   readonly #checkMs: number;
   #searching: Promise<void> | undefined;
 
-  constructor(ports: LostJobsPorts) {
+  constructor(ports: UpkeepPorts) {
     this.#ports = ports;
     this.#kept = new KeptJobs(ports.store, ports.backend);
     this.#lost = new LostJobs(ports, this.#kept);
@@ -174,11 +181,29 @@ export class Upkeep {
       if (record.endedAs !== 'failed' || !(await renewals.addChildren(id))) await this.#kept.release(job);
       return false;
     }
+    if (await this.#finishIfInterrupted(job)) return false;
     if (!(await this.#isUnfinished(job))) {
       await this.#kept.release(job);
       return false;
     }
     await Promise.all([renewals.addChildren(id), renewals.addChords(job)]);
+    return true;
+  }
+
+  /** Ends a job without a message if the cancel or purge that has decided its end has died. Returns true if it does. */
+  async #finishIfInterrupted(job: KeptJob): Promise<boolean> {
+    const { store, backend, pythonLocks } = this.#ports;
+    const { id, meta, record, further } = job;
+    const status = readStatus(meta?.status);
+    if (this.#lost.isForeign(job)) return false;
+    if (status === 'cancelled' && record?.shelvedAt != null) {
+      await finishIdleCancel(this.#ports, pythonLocks, id);
+      return true;
+    }
+    if (status !== 'failed') return false;
+    const [purged, task] = [messageLoss(id, 'was purged'), await backend.metas.read(id, further).catch(() => null)];
+    if (!isDeepStrictEqual(task?.result, purged.exception)) return false;
+    await finishIdleJob(this.#ports, id, await store.messageIfValid(id), purged);
     return true;
   }
 

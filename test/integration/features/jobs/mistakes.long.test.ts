@@ -199,7 +199,7 @@ test('the rerun of a task that has failed after a wait is reported like a new ca
 test('the claim of a signal does not bring back the record of a job that is forgotten meanwhile', async () => {
   const id = await manager.createJob('hold');
   const { store } = await manager.parts();
-  await beginIdleCancel(store, id, async () => undefined);
+  await beginIdleCancel(store, id, { release: async () => undefined, describeStored: async () => null });
   expect(await claimIdleCancel(store, id)).toBe(true);
   await Promise.all([claimIdleCancel(store, id), store.redis.command('DEL', store.keys.record(id))]);
   expect(await store.redis.command('EXISTS', store.keys.record(id))).toBe(0);

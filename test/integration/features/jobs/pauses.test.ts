@@ -5,6 +5,7 @@ import { CANCEL, FAIL, SHELVE } from '../../../../src/features/jobs/store/access
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, chain, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { JobFinalizer } from '../../../../src/manager/endings.ts';
+import { messageOf } from '../../../../src/manager/sending.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { shelve } from '../../../support/job-writes.ts';
@@ -44,6 +45,11 @@ async function work(run: (task: TaskContext) => Promise<unknown>, settings: obje
 const command = (...words: [string, ...string[]]) => manager.app.broker.command(...words);
 const create = () => manager.createJob('import', { jobId: ID, args: ['a.csv'] });
 const isShelved = () => until('the pause', async () => (await command('HEXISTS', keys.record(ID), 'held_at')) === 1);
+
+async function finalizer(): Promise<JobFinalizer> {
+  const { app } = manager;
+  return new JobFinalizer({ app, store: (await manager.parts()).store, backend: await app.backend() });
+}
 
 async function pauseItself(task: TaskContext): Promise<void> {
   if (task.request.id === ID) await manager.pauseJob(ID);
@@ -222,9 +228,7 @@ describe('a purge of a paused job that has its message', () => {
     const ending = proxy.hold('reply', calls(FAIL));
     const purging = purger.control.purge();
     const held = await ending;
-    const { app } = manager;
-    const { follow } = new JobFinalizer({ app, store: (await manager.parts()).store, backend: await app.backend() });
-    await checkTwice(app, 48, follow);
+    await checkTwice(manager.app, 48, (await finalizer()).follow);
     expect(await Promise.all([ID, id, 'rest'].map((each) => manager.app.asyncResult(each).state()))).toEqual([
       'FAILURE',
       'FAILURE',
@@ -234,6 +238,37 @@ describe('a purge of a paused job that has its message', () => {
     await purging;
   });
 });
+
+describe.each(['stored', 'only in the queue'])(
+  'a purge that dies after its cancel of a job whose message is %s',
+  (place) => {
+    test.each(['manager', 'upkeep'])('is completed by the %s, with its chain and its lock', async (by) => {
+      const proxy = await Proxy.start(url);
+      const purger = appAt(proxy.url);
+      const options = { job: true, pythonLock: { library: 'celery-once', params: ['file'] } } as const;
+      purger.task('import', options, (_file: string) => undefined);
+      const first = purger.signature('import', { args: ['a.csv'], taskId: ID });
+      const rest = purger.signature('next', { taskId: 'rest' });
+      await chain(first, rest).applyAsync();
+      const message = { ...messageOf('import', { args: ['a.csv'] }), chain: [JSON.parse(JSON.stringify(rest))] };
+      const { store } = await manager.parts();
+      await store.transitions.registerIfNew(ID, { message, isComplete: place === 'stored', etaMs: null });
+      await command('SET', LOCK, '1');
+      await command('SCRIPT', 'LOAD', CANCEL.lua);
+      const ending = proxy.hold('reply', calls(CANCEL));
+      const purging = purger.control.purge();
+      const held = await ending;
+      if (by === 'manager') await manager.start();
+      else await checkTwice(manager.app, 0, (await finalizer()).follow);
+      await until('the end', async () => (await command('HGET', keys.record(ID), 'ended_as')) === 'cancelled');
+      for (const id of [ID, 'rest'])
+        await expect(manager.app.asyncResult(id).get({ timeout: 5 })).rejects.toThrow('purged');
+      expect(await command('EXISTS', LOCK)).toBe(0);
+      held.pass();
+      await purging;
+    });
+  },
+);
 
 describe("a job's pythonLock", () => {
   const isLocked = async (): Promise<boolean> => (await command('EXISTS', LOCK)) === 1;
@@ -256,6 +291,34 @@ describe("a job's pythonLock", () => {
     await manager.cancelJob(ID);
     expect(await isLocked()).toBe(true);
   });
+
+  test.each([
+    ['manager', ['a.csv'], undefined, false],
+    ['worker', ['a.csv'], undefined, false],
+    ['manager', [7], '(7,)', false],
+    ['manager', [7], '(7.0,)', true],
+    ['manager', [7], '(hidden)', true],
+  ])(
+    'that a pause of 1.4.6 has not stored is left to the %s (%j sent as %s, stays: %s)',
+    async (place, args, argsrepr, stays) => {
+      const lock = `qo_import_file-${args[0]}`;
+      const worker = await work(pauseItself);
+      await command('SET', lock, '1');
+      await manager.createJob('import', { jobId: ID, args, ...(argsrepr && { argsrepr }) });
+      await isShelved();
+      await command('HDEL', keys.record(ID), 'python_lock');
+      if (place === 'manager') {
+        await worker.stop();
+        manager.app.task('import', { pythonLock: { library: 'celery-once' } }, (file: unknown) => file);
+      }
+      await manager.cancelJob(ID);
+      if (place === 'worker') await until('the release', async () => (await command('EXISTS', lock)) === 0);
+      expect(await command('EXISTS', lock)).toBe(Number(stays));
+      await command('SET', lock, 'of a later call');
+      await (await finalizer()).cancelStopped(ID);
+      expect(await command('EXISTS', lock)).toBe(1);
+    },
+  );
 
   test('is released by a revoke of the paused job', async () => {
     await paused();

@@ -107,6 +107,7 @@ export const FAIL = defineScript({
 
 export const CANCEL = defineScript({
   file: 'features/jobs/store/lua/job-cancel.lua',
-  call: (keys: JobKeys, action: Action) => callOf(keys, action, [keys.settings.pauseSeconds]),
+  call: (keys: JobKeys, action: Action, fields: readonly string[]) =>
+    callOf(keys, action, [keys.settings.pauseSeconds, ...fields]),
   reply: isDone,
 });

@@ -140,14 +140,21 @@ export class JobActions {
   /**
    * Cancels a job. The caller must then stop its run or end it, and cancel its children. The index lists the job as stopping, so
    * that a manager does that if the caller dies.
+   *
+   * @param fields - changes to the record of a purged job, which the upkeep then checks too
    */
-  cancel(job: InspectedJob, result = REVOKED_RECORD.result): Promise<boolean> {
+  cancel(job: InspectedJob, result = REVOKED_RECORD.result, fields: RecordChanges = {}): Promise<boolean> {
     const { id } = job.stored;
     const meta = metaOf(this.#keys, id, job.known);
     const { entry, ...action } = this.#action(job, { ...withoutExpiry(meta), status: 'cancelled' }, 'cancelled');
     const { redis, encode } = this.#metas.writer();
     const state = READY_STATES.has(stateOf(job)) ? undefined : encode({ ...REVOKED_RECORD, taskId: id, result });
-    return CANCEL.run(redis, this.#keys, { ...action, state, entry: entry && { ...entry, isStopping: true } });
+    return CANCEL.run(
+      redis,
+      this.#keys,
+      { ...action, state, entry: entry && { ...entry, isStopping: true } },
+      writeRecord(fields),
+    );
   }
 
   /** Fails a job whose message is gone. The caller must then end it. */

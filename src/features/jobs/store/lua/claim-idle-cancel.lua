@@ -1,5 +1,5 @@
--- Claims the signal or the event of a marked job. It never creates the record, which would have no TTL: the job may just
--- have been forgotten.
+-- Claims the signal, the event or the lock of a marked job. It never creates the record, which would have no TTL: the job may
+-- just have been forgotten.
 --
 -- KEYS   1 the job's record
 -- ARGV   1 the field of the mark, 2 the field of the claim

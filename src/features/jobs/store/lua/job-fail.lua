@@ -3,9 +3,11 @@
 -- KEYS, ARGV   as in action.lua
 -- Reply        'done' or 'changed'
 --- @include "features/jobs/store/lua/action.lua"
+--- @include "features/jobs/store/lua/lifetime.lua"
 
 if not is_unchanged() then return 'changed' end
 write_status()
+keep_job(INDEX, ID)
 redis.call('DEL', FLAG)
 write_state()
 return 'done'
