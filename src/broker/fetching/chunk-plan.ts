@@ -5,10 +5,10 @@
 import { MAX_CHUNK, MAX_CHUNK_BYTES, type Demand } from './demand.ts';
 
 /**
- * Each chunk costs two writes to the socket and their replies. Much larger ones arrive faster than 100 slots start them, and then
- * live long enough in the prefetch buffer to reach V8's old generation.
+ * Smaller chunks gain nothing. Chunks of 128 already arrive faster than 100 slots start them, so the prefetch buffer stays
+ * full. Garbage collections then copy three times as much, which costs more than the saved calls.
  */
-const CHUNK = 128;
+const CHUNK = 64;
 /** Bounds the round trips of a large fetch, which matters if Redis is far away. */
 const MAX_CHUNKS = 8;
 

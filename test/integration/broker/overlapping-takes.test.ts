@@ -1,4 +1,4 @@
-/** A fetch of 384 messages has three batches, and requests each before it delivers the previous one. */
+/** A fetch of 192 messages has three batches, and requests each before it delivers the previous one. */
 import { beforeEach, expect, test } from '@jest/globals';
 import { TAKE } from '../../../src/broker/fetching/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
@@ -23,26 +23,26 @@ beforeEach(async () => {
   await redis.command('SCRIPT', 'LOAD', TAKE.lua);
 });
 
-/** Starts a channel before 500 messages, and returns while the second batch is outstanding. */
+/** Starts a channel before 300 messages, and returns while the second batch is outstanding. */
 async function duringSecondBatch(instant: Instant) {
-  await redis.command('LPUSH', 'celery', ...tags(500).map((tag) => envelope({}, { delivery_tag: tag })));
+  await redis.command('LPUSH', 'celery', ...tags(300).map((tag) => envelope({}, { delivery_tag: tag })));
   const [opened, isTake] = [testChannel(proxy.url), calls(TAKE)];
   let takes = 0;
-  opened.demand = { free: 384, room: 0, ahead: 0 };
+  opened.demand = { free: 192, room: 0, ahead: 0 };
   const holding = proxy.hold(instant, (command) => isTake(command) && (takes += 1) === 2);
   await opened.channel.start();
   const held = await holding;
-  await until('the first batch', () => opened.deliveries.length === 128);
+  await until('the first batch', () => opened.deliveries.length === 64);
   return { ...opened, held, delivered: () => opened.deliveries.map(({ field }) => field) };
 }
 
 test.each<Instant>(['command', 'reply'])('a lost %s neither reorders nor repeats a message', async (instant) => {
   const { held, delivered, channel } = await duringSecondBatch(instant);
   held.cut();
-  await until('the demand to be met', () => delivered().length >= 384);
+  await until('the demand to be met', () => delivered().length >= 192);
   await channel.stopTaking();
-  expect(delivered()).toEqual(tags(384));
-  expect(await redis.command('HLEN', 'unacked')).toBe(384);
+  expect(delivered()).toEqual(tags(192));
+  expect(await redis.command('HLEN', 'unacked')).toBe(192);
 });
 
 test.each(['stop', 'pause', 'cancel'])('a %s resolves only when all taken messages are delivered', async (how) => {
@@ -56,8 +56,8 @@ test.each(['stop', 'pause', 'cancel'])('a %s resolves only when all taken messag
         : consumed.cancel('celery');
   held.pass();
   await ending;
-  expect(delivered()).toEqual(tags(384));
-  expect(await redis.command('LLEN', 'celery')).toBe(116);
+  expect(delivered()).toEqual(tags(192));
+  expect(await redis.command('LLEN', 'celery')).toBe(108);
 });
 
 test('a worker with peers prefetches at most a quarter of the queue over all batches', async () => {
