@@ -129,7 +129,7 @@ describe('the accesses of one tick', () => {
   test('can read from a full Redis, which refuses their writes as in an outage', async () => {
     const url = server.freshDb();
     const [{ values }, redis] = [testBackend(url).backend, testConnection(url)];
-    const once = values.withoutRetries?.() ?? values;
+    const once = values.withoutRetries();
     await write(once, 3, { n: '1' });
     await redis.command('CONFIG', 'SET', 'maxmemory', 1);
     try {
