@@ -154,7 +154,7 @@ export async function processCursor<Item, Cursor, State>(
         unsaved = { count: 0, since: at };
         await loop.save();
       }
-      await loop.report(() => [processed, total, message(item, index)]);
+      return loop.report(() => [processed, total, message(item, index)]);
     },
   });
   changedType = null;

@@ -14,7 +14,7 @@ export class ProgressThrottle {
   /**
    * Stores a report now if the interval has passed. Otherwise it is stored later, unless a newer report replaces it.
    */
-  async report(store: Report): Promise<void> {
+  report(store: Report): Promise<void> | undefined {
     const remainingMs = this.#storedAt + INTERVAL_MS - performance.now();
     if (remainingMs <= 0) return this.reportNow(store);
     this.#pending = store;
@@ -23,6 +23,7 @@ export class ProgressThrottle {
       // persists, a later report that the task does await fails too.
       if (this.#pending !== undefined) this.#storing = this.reportNow(this.#pending).catch(() => undefined);
     }, remainingMs);
+    return undefined;
   }
 
   async reportNow(store: Report): Promise<void> {

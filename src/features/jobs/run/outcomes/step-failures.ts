@@ -74,7 +74,8 @@ export class StepFailures {
 
   /** Call this before the work of a step or list. It is stored, because a later run may end before it has come this far. */
   noteStart(): Promise<unknown> | undefined {
-    this.#unhandled.clear();
+    // Clearing allocates, even if the set is empty.
+    if (this.#unhandled.size > 0) this.#unhandled.clear();
     if (this.#timedOut.size === 0) return undefined;
     const passed = (failure: StepFailure): StepFailure =>
       failure.timeout === 'last' ? { ...failure, timeout: 'passed' } : failure;
