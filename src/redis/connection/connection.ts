@@ -12,6 +12,7 @@ import { BrokerConnectionError, RedisReplyError } from '../../errors.ts';
 import { asError, isReplyError, replyError, replyCode } from '../base/errors.ts';
 import type { Perishable } from '../dialing/client.ts';
 import { RedisLink } from './link.ts';
+import { ScriptCommand } from './script-command.ts';
 import { type RedisOptions } from '../base/options.ts';
 import { type RedisArgument, type RedisCommand, type RedisEvents, type RedisPort, type Script } from '../base/port.ts';
 import { type RedisTarget } from '../address/url.ts';
@@ -200,10 +201,10 @@ class RedisConnection implements RedisPort {
 
   #call(script: Script, keys: readonly string[], args: readonly RedisArgument[], reply: Reply): Promise<unknown> {
     const digest = digestOf(script);
-    const call: RedisArgument[] = [digest, keys.length, ...keys, ...args];
+    const call = ([digest, keys.length] as RedisArgument[]).concat(keys, args);
     const loading = this.#loading.size > 0 ? this.#loading.get(digest) : undefined;
     if (loading) return this.#loadAndEvaluate(script, call, reply, loading);
-    const command = new Command('EVALSHA', [], reply === 'text' ? TEXT : BYTES);
+    const command = new ScriptCommand('EVALSHA', [], reply === 'text' ? TEXT : BYTES);
     // Set the arguments here instead of passing them to the constructor. The constructor flattens nested arrays, which
     // we do not have, and that takes longer than the rest of this method.
     command.args = call;

@@ -24,9 +24,9 @@ export class Outbox implements Pick<RedisPort, 'run' | 'runBuffers'> {
   readonly #redis: RedisPort;
   readonly #waiting: (() => void)[] = [];
   /** The latest chunk of each script. */
-  readonly #chunks = new Map<object, OpenChunk>();
+  #chunks = new Map<object, OpenChunk>();
   /** The position of each subject's latest chunk. */
-  readonly #positions = new Map<string, number>();
+  #positions = new Map<string, number>();
 
   constructor(redis: RedisPort) {
     this.#redis = redis;
@@ -42,7 +42,8 @@ export class Outbox implements Pick<RedisPort, 'run' | 'runBuffers'> {
 
   /** Adds a call to a chunk of its script. */
   join<Output>(script: ChunkSender<Output>, call: ChunkCall): Promise<Output> {
-    const bytes = call.args.reduce((sum: number, arg) => sum + (typeof arg === 'number' ? 0 : arg.length), 0);
+    let bytes = 0;
+    for (const arg of call.args) if (typeof arg !== 'number') bytes += arg.length;
     const chunk = this.#chunkWithRoom(script, call.subject, bytes) ?? this.#openChunk(script);
     this.#positions.set(call.subject, chunk.position);
     chunk.bytes += bytes;
@@ -51,8 +52,9 @@ export class Outbox implements Pick<RedisPort, 'run' | 'runBuffers'> {
 
   /** Sends the waiting calls now. */
   readonly flush = (): void => {
-    this.#chunks.clear();
-    this.#positions.clear();
+    // A cleared Map would keep the calls alive (../../util/values/transient.ts).
+    this.#chunks = new Map();
+    this.#positions = new Map();
     const sendAll = (): void => {
       for (const send of this.#waiting.splice(0)) send();
     };
@@ -80,7 +82,7 @@ export class Outbox implements Pick<RedisPort, 'run' | 'runBuffers'> {
 
   #add(call: () => Promise<unknown>): Promise<unknown> {
     // This call has no subject, so no later one may overtake it.
-    if (this.#chunks.size > 0) this.#chunks.clear();
+    if (this.#chunks.size > 0) this.#chunks = new Map();
     return new Promise((resolve, reject) => {
       this.#enqueue(() => {
         try {

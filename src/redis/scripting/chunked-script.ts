@@ -9,7 +9,7 @@ import { RedisReplyError } from '../../errors.ts';
 import { LuaScript, type ScriptCall, type ScriptDefinition } from './script.ts';
 
 export interface ChunkCall extends Required<ScriptCall> {
-  /** Calls with the same subject, such as a job's id, keep their order, and never share a chunk. */
+  /** Calls with the same subject, such as a job's id, never share a chunk, and are first sent in their order. */
   readonly subject: string;
 }
 
@@ -45,17 +45,8 @@ export class ChunkedScript<Input extends readonly unknown[], Output> extends Lua
 
   /** Sends a chunk, and settles each of its calls. Never rejects. */
   async send(redis: RedisPort, chunk: readonly PendingCall<Output>[]): Promise<void> {
-    const keys: string[] = [];
-    const args: RedisArgument[] = [];
-    let sizes = '';
-    for (const { call } of chunk) {
-      for (const key of call.keys) keys.push(key);
-      for (const arg of call.args) args.push(arg);
-      sizes += `${call.keys.length} ${call.args.length} `;
-    }
-    args.push(sizes);
     try {
-      const replies = this.readAs(asReplies, await this.evaluate(redis, keys, args));
+      const replies = this.readAs(asReplies, await this.#evaluateAll(redis, chunk));
       replies.forEach((reply, i) => this.#settle(chunk[i] as PendingCall<Output>, reply));
       if (replies.length < chunk.length) void this.send(redis, chunk.slice(replies.length));
     } catch (error) {
@@ -64,6 +55,13 @@ export class ChunkedScript<Input extends readonly unknown[], Output> extends Lua
         else pending.reject(asError(error));
       }
     }
+  }
+
+  #evaluateAll(redis: RedisPort, chunk: readonly PendingCall<Output>[]): Promise<unknown> {
+    const keys = ([] as string[]).concat(...chunk.map(({ call }) => call.keys));
+    const sizes = chunk.map(({ call }) => `${call.keys.length} ${call.args.length}`).join(' ');
+    const args = ([] as RedisArgument[]).concat(...chunk.map(({ call }) => call.args), [sizes]);
+    return this.evaluate(redis, keys, args);
   }
 
   #settle(pending: PendingCall<Output>, reply: unknown): void {

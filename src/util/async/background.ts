@@ -1,9 +1,11 @@
+import { TransientSet } from '../values/transient.ts';
+
 /**
  * Tracks promises that no caller awaits, so that their rejections are reported and a shutdown can wait for all of them.
  */
 export class Background {
   readonly #onError: (what: string, error: unknown) => void;
-  readonly #running = new Set<Promise<void>>();
+  readonly #running = new TransientSet<Promise<void>>();
 
   constructor(onError: (what: string, error: unknown) => void) {
     this.#onError = onError;

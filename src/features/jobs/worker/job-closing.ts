@@ -32,21 +32,38 @@ export interface StartedJob {
   /** IDs of the earlier jobs that this job resumes. They receive the same outcome. */
   readonly continues: readonly string[];
   readonly startedAt: string | null;
-  readonly call?: string;
+  readonly call?: string | undefined;
   /** The job as its start has left it. */
-  readonly known?: KnownJob;
+  readonly known?: KnownJob | undefined;
   readonly run?: JobEnding['run'];
   readonly isCancelled?: JobEnding['isCancelled'];
 }
 
 /** Copies a job's outcome to the jobs that it resumed, and records the final status of all of them. Never rejects. */
-export async function closeStartedJob(
+export function closeStartedJob(
   { id, continues, startedAt, call, known, run, isCancelled }: StartedJob,
   status: JobStatus,
   outcome: Omit<ResultRecord, 'taskId'>,
+  ports: JobClosingPorts,
+): Promise<void> {
+  const { store, logger, signal } = ports;
+  const completedAt = nowIso();
+  const ending: JobEnding = { status, startedAt, call, completedAt, run, isCancelled };
+  const close = (): Promise<void> =>
+    untilWritten(() => closeJob(store, id, ending, known), signal).catch((error: unknown) => {
+      logger.error(`Job ${id}: its final state could not be recorded`, { error });
+    });
+  if (continues.length === 0) return close();
+  return closeFormerJobs(id, continues, { status, startedAt, call, completedAt }, outcome, ports).then(close);
+}
+
+async function closeFormerJobs(
+  id: string,
+  continues: readonly string[],
+  ending: JobEnding,
+  outcome: Omit<ResultRecord, 'taskId'>,
   { store, backend, logger, signal }: JobClosingPorts,
 ): Promise<void> {
-  const ending: JobEnding = { status, startedAt, call, completedAt: nowIso() };
   for (const old of continues) {
     try {
       await backend.store({ ...outcome, taskId: old });
@@ -55,11 +72,6 @@ export async function closeStartedJob(
       logger.error(`Job ${id}: its outcome could not be stored for ${old}, which it continues`, { error });
     }
   }
-  await untilWritten(() => closeJob(store, id, { ...ending, run, isCancelled }, known), signal).catch(
-    (error: unknown) => {
-      logger.error(`Job ${id}: its final state could not be recorded`, { error });
-    },
-  );
 }
 
 /** Ends a job whose worker died after it had stored SUCCESS. */

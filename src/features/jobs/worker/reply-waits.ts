@@ -2,11 +2,12 @@
 import { WorkerShutdownError } from '../../../errors.ts';
 import { asError } from '../../../redis/base/errors.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
+import { TransientSet } from '../../../util/values/transient.ts';
 
 export class ReplyWaits {
   readonly #signal: AbortSignal;
   /** The waits share one listener, because a signal searches all its listeners whenever one is added or removed. */
-  readonly #onStop = new Set<() => void>();
+  readonly #onStop = new TransientSet<() => void>();
 
   constructor(signal: AbortSignal) {
     this.#signal = signal;

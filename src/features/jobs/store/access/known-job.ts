@@ -2,11 +2,12 @@
 import type { JobKeys } from '../format/keys.ts';
 import { FIELD, readRecord, RECORD_FIELDS } from '../format/record.ts';
 import { readMetas, type StoredJob } from './stored-job.ts';
-import { mergeMeta } from '../format/meta.ts';
+import { mergeMeta, type JobMeta } from '../format/meta.ts';
 import type { MetaTexts, SnapshotReply } from './transition-scripts.ts';
 
-/** Keeps the metas as text, because a handler may change the objects from which they were made. */
 export interface KnownJob extends MetaTexts {
+  /** The meta that this process has written, unless it has objects of the message, which a handler may change. */
+  readonly written?: JobMeta | undefined;
   readonly startedAt: string | null;
   /** True if the record has a message, and not that of a call that has ended. */
   readonly hasMessage: boolean;

@@ -94,7 +94,7 @@ export class JobStore {
    *
    * @param unlessCancelled - write nothing, and return true, if the job was cancelled before that run marked its end
    */
-  async setRunFields(id: string, carrier: string, fields: RecordChanges, unlessCancelled = false): Promise<boolean> {
+  setRunFields(id: string, carrier: string, fields: RecordChanges, unlessCancelled = false): Promise<boolean> {
     return SET_RUN_FIELDS.run(this.#outbox, this.keys, id, carrier, writeRecord(fields), unlessCancelled);
   }
 

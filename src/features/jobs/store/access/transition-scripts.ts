@@ -1,4 +1,4 @@
-/** Typed wrappers for the scripts that change a job's state. lua/transition.lua documents what they share. */
+/** Typed wrappers for the scripts that change a job's state. lua/known-job.lua documents what they share. */
 import { UNKNOWN_CALL } from '../../../../backend/progress.ts';
 import type { RedisArgument } from '../../../../redis/base/port.ts';
 import * as reply from '../../../../redis/scripting/reply.ts';

@@ -48,8 +48,15 @@ export interface JobEnding extends End {
 
 export type Origin = Pick<MessageRecord, 'task' | 'headers' | 'kwargs'>;
 
-/** The result of one attempt at a transition: its value, or the stored job if that differs from the known one. */
-type Attempt<Value> = { readonly value: Value } | SnapshotReply;
+export interface Registered {
+  readonly known: KnownJob;
+  readonly stored: null;
+}
+
+/** The reply to one attempt at a transition: its result, or the stored job if that differs from the known one. */
+type Reply = string | SnapshotReply;
+
+type MetaDraft = { -readonly [Field in keyof JobMeta]: JobMeta[Field] };
 
 const MAX_ATTEMPTS = 20;
 
@@ -76,28 +83,37 @@ export class JobTransitions {
   }
 
   /** Records that a worker has received a job, so that it can be listed, paused and cancelled. */
-  register(id: string, known: KnownJob, arrival: Arrival): Promise<KnownJob> {
-    return this.#untilApplied(id, known, (current) => this.#register(id, current, arrival, false));
+  async register(id: string, known: KnownJob, arrival: Arrival): Promise<KnownJob> {
+    for (let current = known, attempts = 1; ; attempts += 1) {
+      const job = await this.#register(id, current, arrival, false);
+      if (job.stored === null) return job.known;
+      this.#limitAttempts(id, attempts);
+      current = job.known;
+    }
   }
 
   /** Registers a job of which nothing is stored. Otherwise writes nothing, and returns the stored job. */
-  async registerIfNew(id: string, arrival: Arrival): Promise<JobSnapshot | { known: KnownJob; stored: null }> {
-    const attempt = await this.#register(id, NEW_JOB, arrival, true);
-    return 'value' in attempt ? { known: attempt.value, stored: null } : parseSnapshot(this.#keys, id, attempt);
+  registerIfNew(id: string, arrival: Arrival): Promise<Registered | JobSnapshot> {
+    return this.#register(id, NEW_JOB, arrival, true);
   }
 
-  async #register(id: string, known: KnownJob, arrival: Arrival, onlyIfNew: boolean): Promise<Attempt<KnownJob>> {
+  async #register(
+    id: string,
+    known: KnownJob,
+    arrival: Arrival,
+    onlyIfNew: boolean,
+  ): Promise<Registered | JobSnapshot> {
     const { isComplete, etaMs } = arrival;
-    const message = isComplete && !known.hasMessage ? await packMessage(arrival.message) : null;
+    const packing = isComplete && !known.hasMessage ? packMessage(arrival.message) : null;
+    const message = packing instanceof Promise ? await packing : packing;
     const meta = metaOf(this.#keys, id, known);
     const status = etaMs === null ? (readStatus(meta.status) ?? 'pending') : 'scheduled';
     // Like any job that has ended, an expired one keeps its status until the next start.
-    const changed = hasExpired(meta) ? undefined : withStatus(meta, arrival.message, status, {});
+    const changed = hasExpired(meta) ? undefined : withStatus(meta, arrival.message, status);
     const change = changeOf(id, known, changed, status);
     const reply = await REGISTER.run(this.#redis, this.#keys, change, { onlyIfNew, message, etaMs });
-    if (typeof reply !== 'string') return reply;
-    const { legacyMeta, startedAt, hasMessage } = known;
-    return { value: { meta: change.text ?? known.meta, legacyMeta, startedAt, hasMessage: hasMessage || isComplete } };
+    if (typeof reply !== 'string') return parseSnapshot(this.#keys, id, reply);
+    return { known: afterWrite(known, changed, change, known.startedAt, known.hasMessage || isComplete), stored: null };
   }
 
   /**
@@ -105,54 +121,44 @@ export class JobTransitions {
    *
    * @param runnerOf - called before each attempt. It may throw to prevent that attempt.
    */
-  start(id: string, known: KnownJob, message: MessageRecord, runnerOf: () => Runner): Promise<JobStart> {
-    return this.#untilApplied<JobStart>(id, known, async (current) => {
+  async start(id: string, known: KnownJob, message: MessageRecord, runnerOf: () => Runner): Promise<JobStart> {
+    for (let current = known, attempts = 1; ; attempts += 1) {
       const packed = current.hasMessage ? null : await packMessage(message);
-      const { newer, older, problems } = readMetas(this.#keys, id, current);
-      const meta = newer ?? older ?? {};
+      const { newer, older, problems } = metasOf(this.#keys, id, current);
       const startedAt = current.startedAt ?? nowIso();
-      const times = { created_at: meta.created_at ?? startedAt, started_at: startedAt };
-      const change = changeOf(id, current, withStatus(meta, message, 'running', times), 'running');
+      const running = withStatus(newer ?? older ?? {}, message, 'running', { started_at: startedAt });
+      const change = changeOf(id, current, running, 'running');
       const isPaused = (newer?.paused === undefined ? older : newer)?.paused === true;
-      const refusal = isPaused ? 'paused' : change.text === null ? 'cancelled' : '';
-      const reply = await START.run(this.#redis, this.#keys, change, runnerOf(), {
-        refusal,
-        startedAt,
-        message: packed,
-      });
-      if (typeof reply !== 'string') return reply;
-      const started = { meta: change.text, legacyMeta: current.legacyMeta, startedAt, hasMessage: true };
-      const result = reply === 'blank' ? 'started' : (reply as StartResult);
-      // The read of the journal refuses a missing prefix, which must happen before the first step has an effect.
-      const isBlank = reply === 'blank' && this.#keys.settings.offeredPrefix === undefined;
-      return { value: { result, known: result === 'started' ? started : current, problems, isBlank } };
-    });
+      const refusal = isPaused ? 'paused' : running === undefined ? 'cancelled' : '';
+      const start = { refusal, startedAt, message: packed };
+      const reply = await START.run(this.#redis, this.#keys, change, runnerOf(), start);
+      if (typeof reply === 'string') {
+        const result = reply === 'blank' ? 'started' : (reply as StartResult);
+        // The read of the journal refuses a missing prefix, which must happen before the first step has an effect.
+        const isBlank = reply === 'blank' && this.#keys.settings.offeredPrefix === undefined;
+        const after = result === 'started' ? afterWrite(current, running, change, startedAt, true) : current;
+        return { result, known: after, problems, isBlank };
+      }
+      this.#limitAttempts(id, attempts);
+      current = parseSnapshot(this.#keys, id, reply).known;
+    }
   }
 
   /** Records that a job has finished, and deletes the data that is needed only to resume it. */
   end(id: string, ending: JobEnding, known = NEW_JOB): Promise<void> {
-    const { status, startedAt, completedAt, isExpired } = ending;
-    return this.#withMeta(id, known, async (current, meta) => {
+    return this.#withMeta(id, known, (current, meta) => {
+      const change = changeOf(id, current, endedMeta(meta, ending), meta.forgotten === true ? null : ending.status);
+      const write = (): Promise<Reply> => END.run(this.#redis, this.#keys, change, ending);
       // A cancel changes the meta, so the first attempt need not wait for that reply.
-      if (current !== known && (await ending.isCancelled) === true) return 'done';
-      const ended: JobMeta = merged(withoutExpiry(meta), {
-        // The worker normally writes `started_at` when the job starts. But a job manager may create `job:meta:<id>` only
-        // after sending the message, which overwrites it. Fill the time in now.
-        started_at: meta.started_at ?? startedAt,
-        completed_at: completedAt,
-        status,
-        ...(meta.paused === true ? { paused: false } : {}),
-        ...(isExpired === true && !isCancelled(meta) ? { expired: true } : {}),
-      });
-      const change = changeOf(id, current, ended, meta.forgotten === true ? null : status);
-      return END.run(this.#redis, this.#keys, change, ending);
+      if (current === known || ending.isCancelled === undefined) return write();
+      return ending.isCancelled.then((isRefused) => (isRefused ? 'done' : write()));
     });
   }
 
   /** Writes a job's status to its meta and to the index. Does nothing if the job was canceled. */
   setStatus(id: string, origin: Origin, status: JobStatus): Promise<void> {
     return this.#withMeta(id, NEW_JOB, (current, meta) =>
-      SET_META.run(this.#redis, this.#keys, changeOf(id, current, withStatus(meta, origin, status, {}), status)),
+      SET_META.run(this.#redis, this.#keys, changeOf(id, current, withStatus(meta, origin, status), status)),
     );
   }
 
@@ -167,25 +173,22 @@ export class JobTransitions {
     );
   }
 
-  #withMeta(
+  async #withMeta(
     id: string,
     known: KnownJob,
-    write: (known: KnownJob, meta: JobMeta) => Promise<string | SnapshotReply>,
+    write: (known: KnownJob, meta: JobMeta) => Promise<Reply>,
   ): Promise<void> {
-    return this.#untilApplied(id, known, (current) => write(current, metaOf(this.#keys, id, current)).then(asAttempt));
+    for (let current = known, attempts = 1; ; attempts += 1) {
+      const reply = await write(current, metaOf(this.#keys, id, current));
+      if (typeof reply === 'string') return;
+      this.#limitAttempts(id, attempts);
+      current = parseSnapshot(this.#keys, id, reply).known;
+    }
   }
 
-  async #untilApplied<Value>(
-    id: string,
-    known: KnownJob,
-    attempt: (known: KnownJob) => Promise<Attempt<Value>>,
-  ): Promise<Value> {
-    for (let [current, attempts] = [known, 0]; attempts < MAX_ATTEMPTS; attempts += 1) {
-      const result = await attempt(current);
-      if ('value' in result) return result.value;
-      current = parseSnapshot(this.#keys, id, result).known;
-    }
-    throw new IllegalStateError(`${this.#keys.meta(id)} keeps being changed by other programs`);
+  #limitAttempts(id: string, attempts: number): void {
+    if (attempts >= MAX_ATTEMPTS)
+      throw new IllegalStateError(`${this.#keys.meta(id)} keeps being changed by other programs`);
   }
 }
 
@@ -208,12 +211,38 @@ export async function newJob(
 
 /** Returns the meta from which a new one is derived. */
 export function metaOf(keys: JobKeys, id: string, known: KnownJob): JobMeta {
-  const { newer, older } = readMetas(keys, id, known);
+  const { newer, older } = metasOf(keys, id, known);
   return newer ?? older ?? {};
 }
 
-function asAttempt(reply: string | SnapshotReply): Attempt<undefined> {
-  return typeof reply === 'string' ? { value: undefined } : reply;
+function metasOf(keys: JobKeys, id: string, known: KnownJob): ReturnType<typeof readMetas> {
+  if (known.written === undefined || known.legacyMeta !== null) return readMetas(keys, id, known);
+  return { newer: known.written, older: null, problems: [] };
+}
+
+function afterWrite(
+  before: KnownJob,
+  meta: JobMeta | undefined,
+  { text }: MetaChange,
+  startedAt: string | null,
+  hasMessage: boolean,
+): KnownJob {
+  const isShared = Object.values(meta?.metadata ?? {}).some((value) => typeof value === 'object' && value !== null);
+  const written = isShared ? undefined : meta;
+  return { meta: text ?? before.meta, legacyMeta: before.legacyMeta, written, startedAt, hasMessage };
+}
+
+function endedMeta(meta: JobMeta, { status, startedAt, completedAt, isExpired }: JobEnding): JobMeta {
+  // The worker normally writes `started_at` when the job starts. But a job manager may create `job:meta:<id>` only
+  // after sending the message, which overwrites it. Fill the time in now.
+  const ended: MetaDraft = merged(withoutExpiry(meta), {
+    started_at: meta.started_at ?? startedAt,
+    completed_at: completedAt,
+    status,
+  });
+  if (meta.paused === true) ended.paused = false;
+  if (isExpired === true && !isCancelled(meta)) ended.expired = true;
+  return ended;
 }
 
 /** @param status - the status under which the job is indexed, or null to leave the index unchanged */
@@ -225,18 +254,17 @@ export function changeOf(id: string, known: KnownJob, meta: JobMeta | undefined,
 }
 
 /** Returns the meta with a new status, and with what it lacks of the message. Returns undefined for a canceled job. */
-export function withStatus(meta: JobMeta, origin: Origin, status: JobStatus, changes: JobMeta): JobMeta | undefined {
+export function withStatus(meta: JobMeta, origin: Origin, status: JobStatus, changes?: JobMeta): JobMeta | undefined {
   if (isCancelled(meta)) return undefined;
   const { metadata, jobType, originalJobId } = readJobMessage(origin.headers, origin.kwargs);
   const owner = userOf(origin.headers[OWNER_HEADER]);
-  return merged(withoutExpiry(meta), {
+  const next: MetaDraft = merged(withoutExpiry(meta), {
     task_name: meta.task_name ?? origin.task,
-    created_at: meta.created_at ?? meta.started_at ?? nowIso(),
+    created_at: meta.created_at ?? changes?.started_at ?? meta.started_at ?? nowIso(),
     metadata: { ...metadata, ...meta.metadata },
-    ...(jobType === null || meta.job_type != null ? {} : { job_type: jobType }),
-    ...(originalJobId === null || meta.original_job_id != null ? {} : { original_job_id: originalJobId }),
-    ...(owner === null || meta.user_id != null ? {} : { user_id: owner }),
-    ...changes,
-    status,
   });
+  if (jobType !== null) next.job_type ??= jobType;
+  if (originalJobId !== null) next.original_job_id ??= originalJobId;
+  if (owner !== null) next.user_id ??= owner;
+  return Object.assign(next, changes, { status });
 }

@@ -13,7 +13,7 @@
 --- @include "features/jobs/store/lua/keep-steps.lua"
 --- @include "features/jobs/store/lua/lifetime.lua"
 
-local has_progress, has_flag = existence_of(keys_at(6, 7)), existence_of(keys_at(3, 3))
+local has_progress = existence_of(keys_at(6, 7))
 local kept, released = {}, {}
 
 -- Returns the number of fields that it has gone through.
@@ -47,7 +47,7 @@ local function finish(job)
     redis.call('DEL', flag, record, checkpoint, results)
     return 'done'
   end
-  if has_flag(flag) then redis.call('DEL', flag) end
+  if job.flag then redis.call('DEL', flag) end
   -- The job ends even if another program has overwritten its record.
   redis.pcall('HSET', record, 'ended', '1', 'ended_as', status, 'ended_at', ended_at)
   -- A run writes its end mark before its outcome. So if Redis has lost the mark, it has lost the outcome too.
