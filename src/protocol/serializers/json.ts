@@ -7,7 +7,6 @@
  * avoids both for values that are only passed on.
  */
 import { types } from 'node:util';
-import { DecodeError } from '../../errors.ts';
 import {
   enterObject,
   mapKey,
@@ -22,6 +21,7 @@ import { parsePythonJson } from './json-parser.ts';
 import { encodeTyped } from './json-types.ts';
 import { floatRepr, isTooLongInt, formatNumber, MAX_INT_DIGITS, WholeFloat } from '../values/python-number.ts';
 import { shareType } from '../../util/values/share-type.ts';
+import { UnsupportedValueError } from '../values/unsupported-value.ts';
 import { asText } from '../values/as-text.ts';
 import { jsonOf, ownData } from '../../util/values/http-request.ts';
 
@@ -78,7 +78,7 @@ function mayHaveTooLongInt(text: string): boolean {
 function isAsInPython(value: unknown, levels: number): boolean {
   if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER && !Object.is(value, -0);
   if (typeof value !== 'object' || value === null) return true;
-  if (levels === 0) throw new DecodeError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
+  if (levels === 0) throw new UnsupportedValueError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
   // An iterator or `Object.values` would allocate half as much as the parser has. V8 drops this form of the check for own keys.
   if (Array.isArray(value)) {
     for (let at = 0; at < value.length; at += 1) if (!isAsInPython(value[at], levels - 1)) return false;

@@ -11,6 +11,7 @@ import { DecodeMemory, Size } from '../values/decode-memory.ts';
 import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
 import { setOwn } from '../values/own-property.ts';
 import { narrowInt } from '../values/python-number.ts';
+import { UnsupportedValueError } from '../values/unsupported-value.ts';
 
 const TIMESTAMP_EXTENSION = -1;
 
@@ -148,7 +149,7 @@ class MsgpackReader {
   }
 
   #enter(count: number, bytesEach: number, depth: number): void {
-    if (depth > MAX_READ_DEPTH) this.#fail(`it is nested more than ${MAX_DEPTH} levels deep`);
+    if (depth > MAX_READ_DEPTH) throw new UnsupportedValueError(`msgpack is nested more than ${MAX_DEPTH} levels deep`);
     if (count * bytesEach > this.#data.length - this.#at) this.#fail('it ends too early');
     this.#memory.reserve(Size.dict + count * Size.scalar);
   }

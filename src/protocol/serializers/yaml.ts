@@ -103,7 +103,7 @@ function checkSize(text: string): void {
  */
 function checkDepth(token: CST.Token | null | undefined, depth: number): void {
   if (token === null || token === undefined) return;
-  if (depth > MAX_READ_DEPTH) throw new DecodeError(`YAML is nested more than ${MAX_DEPTH} levels deep`);
+  if (depth > MAX_READ_DEPTH) throw new UnsupportedValueError(`YAML is nested more than ${MAX_DEPTH} levels deep`);
   if (token.type === 'document') {
     checkDepth(token.value, depth);
   } else if ('items' in token) {

@@ -5,8 +5,10 @@
  * A class with private members and an arrow function in a field get the instance itself, which has only the async context.
  * With tenants, that could be another tenant's, so both are refused.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { ConfigError, IllegalStateError } from '../../errors.ts';
-import type { ScopeConfig } from '../../protocol/scope.ts';
+import { scopeOf, type ScopeConfig } from '../../protocol/scope.ts';
+import { globalSingleton } from '../../util/values/global-singleton.ts';
 import { codeOf, hasPrivateMembers } from '../../util/values/private-members.ts';
 import { currentTask, findCurrentTask, type TaskContext } from './context.ts';
 import { headerConfigOf } from './passed-headers.ts';
@@ -14,6 +16,9 @@ import { isLate } from './write-guard.ts';
 
 /** The key under which a view has its run. `TaskHandler` declares it, to ask for views. */
 export const OWN_RUN = Symbol.for('celeriac.ownRun');
+
+/** The runs that have given a field its first object, as in `this.client ??= connect(() => this.request)`. Others may use their view. */
+const sharingRuns = globalSingleton('sharingRuns', () => new WeakSet<TaskContext>());
 
 const NO_TENANT = 'cannot tell which run it serves, so with celeriac_scope_headers it could act for another tenant';
 
@@ -23,6 +28,11 @@ export function viewsOf(instance: object): (context: TaskContext) => object {
   return (context) =>
     new Proxy(instance, {
       get: (target, key, view): unknown => (key === OWN_RUN ? context : Reflect.get(target, key, view)),
+      set: (target, key, value: unknown, view: object): boolean => {
+        const isFirst = Object.getOwnPropertyDescriptor(target, key)?.value == null;
+        if (isFirst && Object(value) === value) sharingRuns.add(context);
+        return Reflect.set(target, key, value, view);
+      },
     });
 }
 
@@ -31,7 +41,7 @@ export function checkViews(taskName: string, instance: object | null, config: Sc
   if (instance === null || !(OWN_RUN in instance) || config.celeriacScopeHeaders.length === 0) return;
   if (needsInstance(instance))
     throw new ConfigError(
-      `task "${taskName}": a TaskHandler with #private members ${NO_TENANT}. Give them plain names, as with TypeScript's private`,
+      `task "${taskName}": a TaskHandler with #private members, or with data in a WeakMap, ${NO_TENANT}. Use fields with plain names, as with TypeScript's private`,
     );
   const field = Object.keys(instance).find((name) => isArrowOnRun(instance, name));
   if (field !== undefined)
@@ -42,17 +52,30 @@ export function checkViews(taskName: string, instance: object | null, config: Sc
 
 /**
  * Returns the run that a handler's `this` belongs to.
- * @throws IllegalStateError outside of a run, and for the instance itself if the app has tenants.
+ * @throws IllegalStateError outside of a run, or if the app has tenants and the run cannot be known.
  */
 export function runOf(handler: object): TaskContext {
   const own = Reflect.get(handler, OWN_RUN) as TaskContext | undefined;
-  // A callback that the first run has created, as for a client that all runs share, keeps the view of that run.
-  if (own !== undefined) return isLate(own) ? (findCurrentTask() ?? own) : own;
+  if (own !== undefined) return isLate(own) || sharingRuns.has(own) ? callingRun(own) : own;
   const current = currentTask();
   if (headerConfigOf(current.app).celeriacScopeHeaders.length === 0) return current;
   throw new IllegalStateError(
     `task "${current.name}": the instance that all runs share ${NO_TENANT}. ` +
       'Call this code as a method, from run or a hook: not from an arrow function in a field, or one that the constructor has bound',
+  );
+}
+
+/**
+ * Returns the run for a view that other runs may use too: a callback that one run has created for all keeps that run's view.
+ * While that run lasts, the caller may as well be the run itself, behind a shared queue. No tenant is guessed then.
+ */
+function callingRun(own: TaskContext): TaskContext {
+  const current = findCurrentTask() ?? own;
+  const scopeOfRun = ({ app, request }: TaskContext): unknown => scopeOf(headerConfigOf(app), request.headers);
+  if (current === own || isLate(own) || isDeepStrictEqual(scopeOfRun(own), scopeOfRun(current))) return current;
+  throw new IllegalStateError(
+    `task "${own.name}": a run has stored an object for all runs in a field, so its this ${NO_TENANT}. ` +
+      'Create the object in the constructor, and use currentTask() in its callbacks',
   );
 }
 

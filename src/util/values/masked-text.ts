@@ -126,9 +126,9 @@ const NOTATIONS: readonly Notation[] = [
 /** A password can contain an unencoded `/`, unless it then reads as a port and a path or query: `https://host:8080/@ann`. */
 const URL_PASSWORD =
   /(:\/\/[^\s:/@'"[]*:)(?!\d{1,5}\?[\w.%[\]-]{1,100}=)(?:[^\s/'"]+|(?!\d{1,5}[/?#,;])[^\s/@'"]{0,256}\/[^\s@'"]{0,256}(?:@[^\s/'"]{0,256})?)@/gu;
-/** Secrets that are recognized without a name: a bearer token, a JSON Web Token, the key in a query, and a token as a URL's user. */
+/** Secrets that are recognized without a name: a bearer token, a JSON Web Token, the key or signature in a query, a token as a URL's user, and curl's password. */
 const TOKEN =
-  /(?<=\bBearer )[\w.~+/=-]{16,}|\beyJ[\w-]{8,}\.eyJ[\w.-]*|(?<=[?&]key=)[\w-]{16,}|(?<=https:\/\/)(?:gh[pousr]_\w+(?=[:@])|[\w-]{24,}(?=@))/gu;
+  /(?<=\bBearer )[\w.~+/=-]{16,}|\beyJ[\w-]{8,}\.eyJ[\w.-]*|(?<=[?&](?:key|sig)=)[\w%+/=-]{16,}|(?<=\bcurl .{0,500}(?:-u|--user) ['"]?[^\s:]{1,100}:)[^\s'"]+|(?<=https:\/\/)(?:gh[pousr]_\w+(?=[:@])|[\w-]{24,}(?=@))/gu;
 /** The closing quote of a name in JSON, which is escaped if that JSON is inside a string. */
 const JSON_QUOTE = /\\{0,2}"(?=[:,]\s*$)/u;
 /** Matches the start of a text such as `task "get_token": no such user`, in which the quoted name is no key. */
@@ -170,7 +170,7 @@ function maskedStart(input: string, maxLength: number, rules: Rules): string {
     done = Math.max(done, end);
   }
   masked += text.slice(done);
-  return /Bearer |eyJ|key=|@/u.test(masked) ? masked.replace(TOKEN, STARS) : masked;
+  return /Bearer |eyJ|key=|sig=|curl |@/u.test(masked) ? masked.replace(TOKEN, STARS) : masked;
 }
 
 /**

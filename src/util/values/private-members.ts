@@ -1,8 +1,10 @@
-/** Tells from the source of a class whether it has private members, which nothing else shows. */
+/** Tells from the source of a class whether its instances have private members, which nothing else shows. */
 import { acorn } from '../packages.cjs';
 
-/** A private member, also as compilers write it for older targets, or as a `WeakMap` by hand. */
-const PRIVATE_MEMBER = /#[\p{ID_Start}_$]|_classPrivate|_class_private|__private|\.get\(this\)/u;
+/** A private member as compilers write it for older targets, or as a `WeakMap` by hand. */
+const COMPILED_MEMBER = /_classPrivate|_class_private|__private|\.get\(this\)/u;
+/** The same with minified names, and so without spaces: `o(this,t,0)`. */
+const MINIFIED_MEMBER = /[{;,][\w$]{1,3}\(this,[\w$]{1,3}[,)]/u;
 
 const known = new WeakMap<object, boolean>();
 
@@ -11,9 +13,24 @@ export function hasPrivateMembers(type: unknown): boolean {
   if (typeof type !== 'function') return false;
   if (!known.has(type)) {
     const source = Function.prototype.toString.call(type);
-    known.set(type, PRIVATE_MEMBER.test(source) && PRIVATE_MEMBER.test(codeOf(source)));
+    const isCompiled = [COMPILED_MEMBER, MINIFIED_MEMBER].some(
+      (form) => form.test(source) && form.test(codeOf(source)),
+    );
+    known.set(type, isCompiled || (source.includes('#') && declaresPrivateMember(source)));
   }
   return known.get(type) === true;
+}
+
+/** Static members and those of inner classes do not count. A source whose syntax is unknown counts as having one. */
+function declaresPrivateMember(source: string): boolean {
+  const options = { ecmaVersion: 'latest', checkPrivateFields: false, allowImportExportEverywhere: true } as const;
+  try {
+    const type = acorn().parseExpressionAt(source, 0, options);
+    const members = type.type === 'ClassExpression' ? type.body.body : [];
+    return members.some((member) => 'key' in member && member.key.type === 'PrivateIdentifier' && !member.static);
+  } catch {
+    return true;
+  }
 }
 
 /** Returns a source without its spaces, comments, texts and regular expressions, or all of it if its syntax is unknown. */

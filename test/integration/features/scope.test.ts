@@ -163,7 +163,7 @@ test.each<[string, () => new () => TaskHandler, RegExp]>([
           return this.request.headers[this.#header];
         }
       },
-    /^task "own": a TaskHandler with #private members cannot tell which run it serves/,
+    /^task "own": a TaskHandler with #private members, or with data in a WeakMap, cannot tell which run it serves/,
   ],
   [
     'an arrow function that reads the run',
@@ -207,6 +207,35 @@ test('with tenants, a field may have any function, but the shared instance gives
   await expect((await as('a', () => own.delay(true))).get(WAIT)).rejects.toThrow(
     'task "own": the instance that all runs share cannot tell which run it serves',
   );
+});
+
+test.each([
+  ['without tenants, serves the run that calls it', [], ['a', 'b']],
+  ['with tenants, gives no run the tenant of another', ['Tenant'], ['a', 'IllegalStateError']],
+])('a callback that the first run has stored in a field, %s', async (_behavior, celeriacScopeHeaders, expected) => {
+  const { app, start } = await shop({ celeriacScopeHeaders });
+  const [stored, called] = [deferred<null>(), deferred<null>()];
+  class Lazy extends TaskHandler {
+    client: { tenant: () => unknown } | undefined;
+    async run(isFirst: boolean): Promise<unknown> {
+      this.client ??= { tenant: () => this.request.headers['Tenant'] };
+      stored.resolve(null);
+      if (isFirst) await called.promise;
+      try {
+        return this.client.tenant();
+      } catch (error) {
+        return (error as Error).name;
+      } finally {
+        called.resolve(null);
+      }
+    }
+  }
+  const lazy = app.task('lazy', Lazy);
+  await start();
+  const first = await lazy.applyAsync({ args: [true], headers: { Tenant: 'a' } });
+  await stored.promise;
+  const second = await lazy.applyAsync({ args: [false], headers: { Tenant: 'b' } });
+  expect([await first.get(WAIT), await second.get(WAIT)]).toEqual(expected);
 });
 
 test('behind a shared queue, the methods of a task send and call in its own scope', async () => {

@@ -43,6 +43,9 @@ const NINE_MILLION = '\x00\x89\x54\x40';
 
 test.each([
   ['deep JSON', 'json', () => '['.repeat(1e7) + ']'.repeat(1e7), 'JSON is nested more than 512 levels deep'],
+  ['short, deep JSON', 'json', () => '['.repeat(900) + ']'.repeat(900), 'JSON is nested more than 512 levels deep'],
+  ['deep YAML', 'x-yaml', () => '['.repeat(600) + ']'.repeat(600), 'YAML is nested more than 512 levels deep'],
+  ['deep msgpack', 'x-msgpack', () => `${'\x91'.repeat(600)}\x01`, 'msgpack is nested more than 512 levels deep'],
   ['wide JSON', 'json', () => `[[[${'{},'.repeat(9e6)}1]], {}, {}]`, TOO_LARGE],
   ['JSON for the slow parser', 'json', () => `[[[NaN,${'{"a":1},'.repeat(4e6)}1]], {}, {}]`, TOO_LARGE],
   ['YAML', 'x-yaml', () => '- 1\n'.repeat(1.1e6), TOO_LARGE],

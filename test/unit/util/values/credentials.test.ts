@@ -63,6 +63,8 @@ test.each([
   'X-Api-Key: «abc» was rejected',
   'Cookie: «a=1; b=2» has expired',
   'git clone https://«ghp_abc»@github.com/a/b failed',
+  'Command failed: curl -s -u bob:«hunter2» https://host:8080/a',
+  'GET https://a.blob.core.windows.net/b?sv=2024&sig=«Zm9vYmFyYmF6cXV4%2Bc2%3D»&se=1 failed',
 ])('a mask ends with its secret: %s', (text) => {
   const masked = text.replace(/«('?).*»/u, `$1${STARS}$1`);
   expect(withoutCredentials(text.replace(/[«»]/gu, ''))).toBe(masked);

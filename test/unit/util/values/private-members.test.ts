@@ -5,7 +5,11 @@ import { hasPrivateMembers } from '../../../../src/util/values/private-members.t
 // The sources are text, because a compiler would drop their comments.
 test.each([
   ['class { #client; }', true],
-  ['class { static #count = 0; }', true],
+  ['class { static #count = 0; }', false],
+  ['class { run() { return new (class { #inner; })(); } }', false],
+  ['class extends Object { #id; run() { return super.toString(); } }', true],
+  ['class{constructor(){o(this,t,0)}run(){return a(this,t)}}', true],
+  ['class{constructor(){p(this,"id",0)}run(){return f.call(this,t)}}', false],
   ['class { #id; run() { return `${this.#id}`; } }', true],
   ['class { run() { return secrets.get(this); } }', true],
   ['class { run() { return __privateGet(this, _id); } }', true],
