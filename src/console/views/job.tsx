@@ -37,11 +37,16 @@ export function JobView(route: Route) {
   const search = useApi<Whereabouts>(asksWhy ? path`tasks/${id}/why` : null, SEARCH_EVERY_MS, job?.status);
   if (search.data?.blocked_by) return <TaskView {...route} />;
   const why = search.isStale || mayBeUnsent ? undefined : search.data;
-  if (job === undefined)
+  const isUndecided = asksWhy && mayBeUnsent && job !== undefined && !(search.data ?? search.error);
+  if (job === undefined || isUndecided)
     return (
       <Page title="Job">
         <div class="card">
-          <Loaded from={resource}>{() => null}</Loaded>
+          {isUndecided ? (
+            <p class="empty loading">Looking for the task…</p>
+          ) : (
+            <Loaded from={resource}>{() => null}</Loaded>
+          )}
         </div>
       </Page>
     );

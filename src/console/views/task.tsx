@@ -48,8 +48,10 @@ export function TaskView({ id }: Route) {
   const blocker = why.data?.blocked_by;
   const hasChordFailed = isChordError(why.data?.exception ?? null);
   const isExplained = why.data?.waits_for?.kind === 'chord' || (blocker !== undefined && !hasChordFailed);
-  // A task that has not run has only a copy of its blocker's error.
-  const exception = state === 'SUCCESS' || blocker ? null : (task?.exception ?? why.data?.exception ?? null);
+  // A task that has not run has only a copy of its blocker's error. If no worker is recorded, the search must tell.
+  const isUndecided = state === 'FAILURE' && !task?.worker && !(why.data ?? why.error);
+  const hasOwnError = !blocker && !isUndecided;
+  const exception = state === 'SUCCESS' || !hasOwnError ? null : (task?.exception ?? why.data?.exception ?? null);
   const isLostPart =
     state === 'LOST' &&
     workflow?.chords.some(({ group_id, size }) => group_id === drawn?.group_id && size !== null) === true;
@@ -59,7 +61,7 @@ export function TaskView({ id }: Route) {
   const hasFailed = state === 'FAILURE' || state === 'LOST';
   const stored = useApi<Job>(hasFailed || why.data?.resumed_as ? path`jobs/${id}` : null, SEARCH_EVERY_MS);
   const job = stored.data?.created_at == null ? undefined : stored.data;
-  const isKnown = state !== null && (data ?? error) && (!hasFailed || (stored.data ?? stored.error));
+  const isKnown = state !== null && !isUndecided && (data ?? error) && (!hasFailed || (stored.data ?? stored.error));
   const [main, ...others] = isKnown ? actionsOf({ id, name, state, queue, task, job, isLostPart, why: why.data }) : [];
   return (
     <Page
@@ -99,7 +101,7 @@ export function TaskView({ id }: Route) {
       )}
       {blocker && <Blocker key={blocker.task_id} of={blocker} isFinal={hasChordFailed} />}
       {isLostPart && <p class="hint">{LOST_PART_ADVICE}</p>}
-      {(!isUnsent || task?.steps.some(({ is_derived }) => !(blocker && is_derived))) && (
+      {!isUndecided && (!isUnsent || task?.steps.some(({ is_derived }) => !(blocker && is_derived))) && (
         <Card title="Timeline">
           {recorded.error?.status === 404 || task?.steps.length === 0 ? (
             <p class="empty">
@@ -130,7 +132,7 @@ export function TaskView({ id }: Route) {
       >
         <Details id={id} task={task} why={why.data} isUnsent={isUnsent} />
       </Card>
-      {task?.traceback && !blocker && (
+      {task?.traceback && hasOwnError && (
         <Card title="Traceback">
           <Code>{task.traceback}</Code>
         </Card>

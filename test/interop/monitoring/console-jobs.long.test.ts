@@ -432,6 +432,25 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
       expect(await lastResult('first')).toBe(3);
     });
 
+    test("the first task's error is not shown as its own while the search runs", async () => {
+      declined.add('slow');
+      gate('slow').resolve();
+      await sendChain('label', 'slow');
+      await until('the failure', async () => (await app.asyncResult('slow-end').state()) === 'FAILURE');
+      const [search, why] = [deferred(), /\/slow-end\/why/u];
+      await page.route(why, (request) => search.promise.then(() => request.continue()).catch(() => undefined));
+      onCleanup(() => (search.resolve(), page.unroute(why)));
+      await operator.open('jobs/slow-end');
+      await operator.sees('Looking for the task…');
+      expect(await page.locator('main').innerText()).not.toMatch(/no paper|Restart/u);
+      await operator.open('tasks/slow-end');
+      await page.getByRole('heading', { name: 'Canvas' }).waitFor();
+      expect(await page.locator('.explanation').count()).toBe(0);
+      expect(await page.locator('main').innerText()).not.toMatch(/Traceback|Run again/u);
+      search.resolve();
+      await blocker().waitFor();
+    });
+
     test.each([
       ['job', 'order', 'jobs', 'Resume', 'keeps its finished steps', undefined],
       ['task', 'label', 'tasks', 'Run again', '1 task sent again.', yes],
