@@ -1,6 +1,7 @@
 /** Implements `app.history.workflow()`: the tasks of a workflow with their states, and what blocks it. */
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { Flags } from '../../features/history/flags.ts';
+import { failedPartOf } from '../../protocol/exceptions.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import { chordProgress, counted, joined, say, type CountedText, type Text } from '../base/counted-text.ts';
 import { Fleet } from '../base/fleet.ts';
@@ -72,9 +73,11 @@ function taskOf(
   const { verdict, evidence } = surveyed.get(id) as Surveyed;
   const { stored, message, report, task: recorded } = evidence;
   const after = [...node.after].filter((before) => surveyed.has(before));
-  const state = verdict?.state ?? null;
+  const isContinued = isContinuedFailure(id, surveyed);
+  const state = isContinued ? 'RESUMED' : (verdict?.state ?? null);
   const isOutstanding = (before: string): boolean => {
     if (lost.has(before)) return true;
+    if (isContinuedFailure(before, surveyed)) return false;
     const other = surveyed.get(before)?.verdict;
     // A task without a stored result has still ended if its chord has counted it.
     return other == null ? !isCounted(graph, before) : other.state !== 'SUCCESS';
@@ -87,7 +90,9 @@ function taskOf(
     (recorded !== undefined && state !== 'IGNORED') || (message ?? report) !== undefined || stored.startedBy !== null;
   const isSent = after.length === 0 || (state !== null && (hasRun || !waits)) || isCounted(graph, id);
   const hasEnded =
-    state === 'SUCCESS' || (state === null && (isCounted(graph, id) || hasSuccessor(id, graph, surveyed)));
+    state === 'SUCCESS' ||
+    isContinued ||
+    (state === null && (isCounted(graph, id) || hasSuccessor(id, graph, surveyed)));
   return {
     id,
     name: node.name ?? recorded?.name ?? stored.taskName ?? message?.taskName ?? report?.taskName ?? null,
@@ -102,6 +107,13 @@ function taskOf(
     isBlocking: lost.has(id) || (!hasEnded && (isSent || !waits)),
     hasFailedChord: lost.has(id),
   };
+}
+
+/** True for a failed job whose successor carries on the workflow. A chord that has counted the failure stays failed. */
+function isContinuedFailure(id: string, surveyed: ReadonlyMap<string, Surveyed>): boolean {
+  const stored = surveyed.get(id)?.evidence.stored;
+  if (stored?.outcome !== 'FAILURE' || stored.resumedAs === null) return false;
+  return ![...surveyed.values()].some(({ evidence }) => failedPartOf(evidence.stored.exception ?? '') === id);
 }
 
 function isCounted({ nodes, groups }: WorkflowGraph, id: string): boolean {
