@@ -14,6 +14,8 @@ import { readHeaders, readTaskBody } from '../../protocol/task-message.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { withTimeout } from '../../util/async/with-timeout.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
+import { textOrNull } from '../../util/values/text-or-null.ts';
 import { jobsRedis } from './store/access/jobs-redis.ts';
 import { requireJobStore } from './store/access/open-store.ts';
 import { recordOf, type MessageOrigin } from './store/format/record.ts';
@@ -70,7 +72,7 @@ export function sentJobRegistrar(app: FeatureApp): (envelope: Envelope) => Promi
 }
 
 /** Reads the encoded message as a worker does, because serializers and signals can change what the caller has passed. */
-async function registerIn(store: JobStore, envelope: Envelope, maxBytes: number): Promise<void> {
+export async function registerIn(store: JobStore, envelope: Envelope, maxBytes: number): Promise<void> {
   const headers = readHeaders(envelope);
   const accept = new Set([String(envelope.contentType)]);
   const body = readTaskBody(await readTaskPayload(envelope, { accept, maxBytes }));
@@ -85,9 +87,13 @@ async function registerIn(store: JobStore, envelope: Envelope, maxBytes: number)
 }
 
 function originOf({ properties }: Envelope): MessageOrigin {
-  const { exchange, routing_key: routingKey } = properties['delivery_info'] as Record<
-    'exchange' | 'routing_key',
-    string
-  >;
-  return { exchange, routingKey, priority: properties['priority'] as number };
+  const { exchange, routing_key: key } = isObjectNotArray(properties['delivery_info'])
+    ? properties['delivery_info']
+    : {};
+  const { priority } = properties;
+  return {
+    exchange: textOrNull(exchange) ?? '',
+    routingKey: textOrNull(key) ?? '',
+    priority: typeof priority === 'number' ? priority : null,
+  };
 }

@@ -9,16 +9,19 @@ import type { Message } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
 import { followCancelled } from '../../canvas/follow-ups/cancelled.ts';
 import { InvalidTaskError } from '../../errors.ts';
+import { Flags } from '../../features/history/flags.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { MAX_PURGED_IDS, recordPurged } from '../../features/history/purged-tasks.ts';
 import { PURGED } from '../../features/jobs/store/lifecycle/ending.ts';
 import { CHILD_MARK, isChildId } from '../../protocol/child-ids.ts';
-import { METADATA_HEADER, METADATA_KEYWORD } from '../../protocol/job-message.ts';
+import { followersOf } from '../../protocol/followers.ts';
 import { CALL_HEADER } from '../../protocol/origin.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
 import { base64Forms, bodyOf } from '../../canvas/unsent-ids.ts';
 import type { OperationsPorts } from '../base/ports.ts';
+import { MAX_NODES } from '../workflow/workflow-graph.ts';
 import { endPurgedJobs, hasUnstartedJobs } from './purged-jobs.ts';
+import { METADATA_MARKERS } from './unregistered-jobs.ts';
 
 /**
  * Substrings that identify a message that belongs to a group or has a chain in its body. Each is listed with and
@@ -26,7 +29,7 @@ import { endPurgedJobs, hasUnstartedJobs } from './purged-jobs.ts';
  */
 const CANVAS_MARKERS = ['', ' '].flatMap((blank) => [`"group":${blank}"`, ...base64Forms(`"chain":${blank}[{`)]);
 /** Substrings of the messages of jobs that a Python manager has sent, or that have run before. */
-const JOB_MARKERS = [`"${METADATA_HEADER}"`, ...base64Forms(METADATA_KEYWORD), CALL_HEADER, '"redelivered"'];
+const JOB_MARKERS = [...METADATA_MARKERS, CALL_HEADER, '"redelivered"'];
 
 /** Total size of the messages that are read for their task ids, so that a huge queue is still purged quickly. */
 const MAX_READ_BYTES = 16 * 1024 * 1024;
@@ -42,8 +45,12 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
     if (embed === null) return;
     const { id, group: groupId, groupIndex } = readHeaders(envelope);
     const followUps = await ports.followUps();
-    if (followUps.backend.isEnabled)
-      await followCancelled({ id, groupId, groupIndex, headers: envelope.headers, ...embed }, exception, followUps);
+    if (!followUps.backend.isEnabled) return;
+    await followCancelled({ id, groupId, groupIndex, headers: envelope.headers, ...embed }, exception, followUps);
+    // Only the deleted message has linked the rest of the chain to this task.
+    const rest = followersOf(id, groupId, { chain: embed.chain }, MAX_NODES);
+    const flags = new Flags(redis, new HistoryKeys(settings.keys));
+    await Promise.allSettled(rest.map((follower) => flags.set('after-purged', follower.id, id)));
   };
   const notify = async (message: Message): Promise<void> => {
     const { taskId } = message;

@@ -20,6 +20,7 @@ import { messageLoss } from '../../features/jobs/upkeep/lost-jobs.ts';
 import { CALL_HEADER } from '../../protocol/origin.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
 import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
+import { definesJobs, registerIfJob } from './unregistered-jobs.ts';
 
 /** Notifies the chord and chain in a message. */
 type Notify = (message: Message) => Promise<void>;
@@ -28,6 +29,7 @@ type Notify = (message: Message) => Promise<void>;
 export async function hasUnstartedJobs(ports: OperationsPorts): Promise<boolean> {
   const store = await jobStoreOf(ports);
   if (store === null) return false;
+  if (definesJobs(ports)) return true;
   const sets = ['pending', 'scheduled', 'paused'].map((status) => store.keys.index('status', status));
   return (await unlessUnreachable(ports, store, store.redis.command('EXISTS', ...sets))) !== 0;
 }
@@ -49,7 +51,8 @@ export async function endPurgedJobs(
     const id = ids[at] as string;
     const attempt = async (): Promise<boolean | null> =>
       endJob(ports, store, await store.actions.inspect(id), message, notify);
-    if (Number(counts[at]) === 0 || !(await untilApplied(id, attempt))) others.push(message);
+    const isJob = Number(counts[at]) > 0 || (await registerIfJob(ports, store, message));
+    if (!isJob || !(await untilApplied(id, attempt))) others.push(message);
   }
   return others;
 }

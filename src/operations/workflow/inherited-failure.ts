@@ -1,6 +1,8 @@
 /** Finds the earlier task of a workflow whose failure is stored under the id of a task that has not run. */
 import { isDeepStrictEqual } from 'node:util';
 import type { SearchOptions } from '../../broker/places/search.ts';
+import { Flags } from '../../features/history/flags.ts';
+import { HistoryKeys } from '../../features/history/keys.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
@@ -25,10 +27,16 @@ export async function failedBefore(
   id: string,
   excerpt: Past,
 ): Promise<Blocker | undefined> {
-  const { worker, isJob, parentId, doneAtMs } = await storedState(ports, id);
+  const { worker, isJob, parentId, doneAtMs, exception } = await storedState(ports, id);
   if (worker !== null || isJob || excerpt.task(id) !== undefined) return undefined;
   const before = await predecessorsOf(ports, fleet, search, id, excerpt);
   if (before?.blockedBy !== undefined) return before.blockedBy;
+  const blockerWith = async (taskId: string): Promise<Blocker> =>
+    asBlocker(ports, (await survey(ports, fleet, [taskId], search)).surveyed.get(taskId) as Surveyed);
+  const flags = new Flags(ports.redis, new HistoryKeys(ports.settings.keys));
+  // The flag may be left from an earlier call with this id.
+  const purgedId = exception?.includes('purged') ? (await flags.read('after-purged', [id])).get(id) : undefined;
+  if (purgedId !== undefined) return blockerWith(purgedId);
   // A Python worker keeps no message of a failed task. Recorded events show that this task has not run, and which one has.
   if (parentId !== null || doneAtMs === null || excerpt.coverage?.hasEvents !== true) return undefined;
   await pause(Math.min(CONFIRM_AFTER_MS, Math.max(0, doneAtMs + CONFIRM_AFTER_MS - Date.now())));
@@ -37,8 +45,7 @@ export async function failedBefore(
   const [own] = await (await ports.backend()).fetchMany([id]);
   const same = own === undefined || own instanceof Error || !own.traceback ? [] : await withSameFailure(ports, own);
   const taskId = same.length === 1 ? same[0]?.taskId : null;
-  if (taskId == null) return undefined;
-  return asBlocker(ports, (await survey(ports, fleet, [taskId], search)).surveyed.get(taskId) as Surveyed);
+  return taskId == null ? undefined : blockerWith(taskId);
 }
 
 /** Returns the results of the tasks in the history that failed at about the same time, with the same error and traceback. */
