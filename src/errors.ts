@@ -258,7 +258,7 @@ export class WorkerShutdownError extends CeleriacError {
 export class JobNotFoundError extends CeleriacError {
   /** After an action on a task of a chain or chord that has not been sent, the id of the earlier task that holds it up. */
   readonly blockedBy: string | null;
-  constructor(id: string, blocker?: { readonly taskId: string; readonly explanation: string }) {
+  constructor(id: string, blocker?: { readonly taskId?: string; readonly explanation: string }) {
     super(
       'CELERIAC_JOB_NOT_FOUND',
       `there is no job ${JSON.stringify(id)}${blocker ? `. ${blocker.explanation}` : ''}`,
@@ -273,10 +273,13 @@ export class JobConflictError extends CeleriacError {
   readonly status: string;
   /** The steps that a refused resume would repeat. It goes ahead once its option `repeat` names them all. */
   readonly handledSteps: readonly HandledStep[];
-  constructor(message: string, status: string, handledSteps: readonly HandledStep[] = []) {
+  /** After an action on a task that has only inherited a failure, the id of the earlier task that has failed. */
+  readonly blockedBy: string | null;
+  constructor(message: string, status: string, handledSteps: readonly HandledStep[] = [], blockedBy?: string) {
     super('CELERIAC_JOB_CONFLICT', message);
     this.status = status;
     this.handledSteps = handledSteps;
+    this.blockedBy = blockedBy ?? null;
   }
 }
 

@@ -6,9 +6,9 @@ import type { Celeriac } from '../app/app.ts';
 import { literalPartOf } from '../broker/places/places.ts';
 import { JobConflictError, JobNotFoundError } from '../errors.ts';
 import type { JobStore } from '../features/jobs/store/access/store.ts';
-import { refusalAdvice } from '../operations/state/advice.ts';
+import { queuedAdvice, refusalAdvice, type HeldUp } from '../operations/state/advice.ts';
 import { describeBlocker } from '../operations/state/explain.ts';
-import type { Blocker } from '../operations/state/task-location.ts';
+import type { Blocker, Whereabouts } from '../operations/state/task-location.ts';
 import { stoppedJobs } from '../operations/workflow/stopped-tasks.ts';
 import { MAX_NODES } from '../operations/workflow/workflow-graph.ts';
 import { followersOf } from '../protocol/followers.ts';
@@ -27,31 +27,34 @@ export async function refuseUnsent(manager: Manager, id: string, verb: string, e
   // A task that has inherited a failure looks like a failed job without a meta.
   const hasFailed = error instanceof JobConflictError && error.status === 'failed';
   if (!hasFailed && !(error instanceof JobNotFoundError)) throw error;
-  // The refusal stands if the search fails.
-  const blocker = await findBlocker(manager, id).catch(() => undefined);
-  if (blocker === undefined) throw error;
-  const explanation = explain(blocker, verb);
+  const found = await locate(manager, id);
+  if (!isHeldUp(found)) {
+    if (hasFailed || found?.place !== 'queued') throw error;
+    throw new JobNotFoundError(id, { explanation: `A task with this id is queued. ${queuedAdvice(id, verb)}` });
+  }
+  const [{ taskId }, explanation] = [found.blockedBy, explain(found, verb)];
   throw hasFailed
-    ? new JobConflictError(`${error.message}. ${explanation}`, error.status)
-    : new JobNotFoundError(id, { taskId: blocker.taskId, explanation });
+    ? new JobConflictError(`${error.message}. ${explanation}`, error.status, [], taskId)
+    : new JobNotFoundError(id, { taskId, explanation });
 }
 
 /** Like `refuseUnsent`, for a read that clients poll. It looks only at paused jobs, and so searches no queue and asks no worker. */
 export async function refuseBehindPause(manager: Manager, id: string, error: unknown): Promise<never> {
   const blocker = error instanceof JobNotFoundError ? await findPaused(manager, id).catch(() => undefined) : undefined;
   if (blocker === undefined) throw error;
-  throw new JobNotFoundError(id, { taskId: blocker.taskId, explanation: explain(blocker, 'show') });
+  const explanation = explain({ blockedBy: blocker, waitsFor: null, exception: null }, 'show');
+  throw new JobNotFoundError(id, { taskId: blocker.taskId, explanation });
 }
 
 /** Names the task whose failure this one has inherited. Returns undefined for any other job. */
 export async function inheritedFailureNotice(manager: Manager, job: Job): Promise<string | undefined> {
   if (job.status !== 'failed' || job.createdAt !== null) return undefined;
-  const blocker = await findBlocker(manager, job.jobId).catch(() => undefined);
-  return blocker && explain(blocker, 'show');
+  const found = await locate(manager, job.jobId);
+  return isHeldUp(found) ? explain(found, 'show') : undefined;
 }
 
-function explain(blocker: Blocker, verb: string): string {
-  return `It has not been sent, and is held up by ${describeBlocker(blocker)}. ${refusalAdvice(blocker, verb)}`;
+function explain(task: HeldUp, verb: string): string {
+  return `It has not been sent, and is held up by ${describeBlocker(task.blockedBy)}. ${refusalAdvice(task, verb)}`;
 }
 
 async function findPaused(manager: Manager, id: string): Promise<Blocker | undefined> {
@@ -62,7 +65,16 @@ async function findPaused(manager: Manager, id: string): Promise<Blocker | undef
   return undefined;
 }
 
-async function findBlocker(manager: Manager, id: string): Promise<Blocker | undefined> {
-  const { store } = await manager.parts();
-  return (await store.readOne(id)).meta === null ? (await manager.app.why(id)).blockedBy : undefined;
+/** Returns undefined for a registered job, and if the search fails, because the caller's answer stands without it. */
+async function locate(manager: Manager, id: string): Promise<Whereabouts | undefined> {
+  try {
+    const { store } = await manager.parts();
+    return (await store.readOne(id)).meta === null ? await manager.app.why(id) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function isHeldUp(task: Whereabouts | undefined): task is Whereabouts & HeldUp {
+  return task?.blockedBy !== undefined;
 }

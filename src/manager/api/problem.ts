@@ -88,7 +88,8 @@ export function problemOf(error: unknown, conflictsAs400 = false): Problem | nul
   if (error instanceof JobConflictError) {
     const steps = error.handledSteps.map(({ step, followedBy }) => ({ step, followed_by: followedBy }));
     const more = { code: error.code, job_status: error.status, ...(steps.length > 0 && { handled_steps: steps }) };
-    return problem(conflictsAs400 ? 400 : 409, error.message, more);
+    const blocker = error.blockedBy === null ? {} : { blocked_by: error.blockedBy };
+    return problem(conflictsAs400 ? 400 : 409, error.message, { ...more, ...blocker });
   }
   if (error instanceof JobNotFoundError && error.blockedBy !== null)
     return problem(404, error.message, { code: error.code, blocked_by: error.blockedBy });

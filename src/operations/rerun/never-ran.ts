@@ -58,10 +58,11 @@ export async function whyNeverRan(ports: NeverRanPorts, id: string, stored: Task
 
 async function whyHeldUp(ports: NeverRanPorts, id: string): Promise<string | null> {
   // The search takes a while, which a bulk rerun must not spend on each task that is known to have run.
-  const blocker = (await ports.recorded(id)) === undefined ? (await why(ports, id)).blockedBy : undefined;
-  return blocker === undefined
+  if ((await ports.recorded(id)) !== undefined) return null;
+  const { blockedBy, ...facts } = await why(ports, id);
+  return blockedBy === undefined
     ? null
-    : `it never ran, and is held up by ${describeBlocker(blocker)}. ${refusalAdvice(blocker, 'rerun')}`;
+    : `it never ran, and is held up by ${describeBlocker(blockedBy)}. ${refusalAdvice({ ...facts, blockedBy }, 'rerun')}`;
 }
 
 function hasWorker({ extra }: TaskMeta): boolean {

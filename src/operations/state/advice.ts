@@ -30,7 +30,7 @@ export function waitAdvice(id: string, { kind, name, taskId = '' }: WaitingStep)
 
 export function advice(facts: Facts): string | null {
   const { taskId, place, queue, waitsFor, consumers, worker, deadLetter, resumedAs, state, taskState, gaveUp } = facts;
-  if (facts.blockedBy !== undefined) return blockerAdvice(facts.blockedBy, facts);
+  if (facts.blockedBy !== undefined) return blockerAdvice({ ...facts, blockedBy: facts.blockedBy });
   if (consumers?.length === 0 && waitsFor?.kind !== 'queue-resume' && place !== 'paused')
     return `Start a worker with -Q ${queue ?? ''}`;
   switch (waitsFor?.kind) {
@@ -85,32 +85,58 @@ export function advice(facts: Facts): string | null {
   return `Check the id and the URL of Redis. The task may be ${UNSEEN_STEP}. It may also be purged or lost, or its result may be ignored or expired`;
 }
 
-function blockerAdvice({ taskId, place, state, isJob, restartedAs }: Blocker, { waitsFor, exception }: Facts): string {
+/** A task that has not been sent, with the task that holds it up. */
+export type HeldUp = Pick<Facts, 'waitsFor' | 'exception'> & { readonly blockedBy: Blocker };
+
+/** Returns null unless a chord has counted a failure, after which a resume or rerun of the blocker does not send its body. */
+function failedChordAdvice({ blockedBy: { taskId, state }, waitsFor, exception }: HeldUp, look: string): string | null {
+  const part = failedPartOf(exception ?? '');
+  if (part === taskId || (state === FAILURE && waitsFor?.kind === 'chord'))
+    return 'The chord stays failed, whatever becomes of that part. Send the chord again';
+  // The blocker may be inside the part, or may itself have thrown the error of another chord.
+  return part === null ? null : look;
+}
+
+function blockerAdvice(task: HeldUp): string {
+  const { taskId, place, state, isJob, restartedAs } = task.blockedBy;
+  const final = failedChordAdvice(task, whyAdvice(taskId));
+  if (final !== null) return final;
   if (restartedAs !== undefined)
     return `Send the rest of the workflow as new tasks once the new job has succeeded: celeriac why ${restartedAs}`;
   if (place === 'paused') return `Resume that job: celeriac jobs resume ${taskId}`;
-  // A chord that has counted a failure stays failed, whatever becomes of the part.
-  if (state !== FAILURE || waitsFor?.kind === 'chord' || failedPartOf(exception ?? '') !== null)
-    return whyAdvice(taskId);
+  if (state !== FAILURE) return whyAdvice(taskId);
   return isJob
     ? `Resume that job, which continues its chain: celeriac jobs resume ${taskId}`
     : `Run that task again: celeriac tasks rerun ${taskId}`;
 }
 
 /**
- * Returns the advice after an action was refused on a task that the blocker holds up.
+ * Returns the advice after an action was refused on a task that is held up.
  * @param verb - the action, as in `celeriac jobs <verb>`, or `rerun`
  */
-export function refusalAdvice({ taskId, place, state, isJob, restartedAs }: Blocker, verb: string): string {
+export function refusalAdvice(task: HeldUp, verb: string): string {
+  const { taskId, place, state, isJob, restartedAs } = task.blockedBy;
+  const look = withCommand('Look at that task', `celeriac why ${taskId}`);
+  const final = failedChordAdvice(task, look);
+  if (final !== null) return final;
   if (restartedAs !== undefined) return withCommand('Look at the new job', `celeriac why ${restartedAs}`);
   const isPaused = place === 'paused';
-  if (isJob && (state === 'FAILURE' || (isPaused && ['pause', 'rerun'].includes(verb))))
+  if (isJob && (state === FAILURE || (isPaused && ['pause', 'rerun'].includes(verb))))
     return withCommand('To go on, resume that job', `celeriac jobs resume ${taskId}`);
-  if (state === 'FAILURE' && verb === 'rerun')
-    return withCommand('Run that task again', `celeriac tasks rerun ${taskId}`);
+  if (state === FAILURE) return withCommand('Run that task again', `celeriac tasks rerun ${taskId}`);
+  if (!isJob && place === 'queued') return queuedAdvice(taskId, verb);
   return isJob && place !== 'ended' && (isPaused || !['resume', 'restart', 'rerun'].includes(verb))
     ? withCommand('Use the id of that job', `celeriac jobs ${verb} ${taskId}`)
-    : withCommand('Look at that task', `celeriac why ${taskId}`);
+    : look;
+}
+
+/** Returns the advice after an action was refused because a queued task is not registered as a job. */
+export function queuedAdvice(taskId: string, verb: string): string {
+  const action =
+    verb === 'cancel'
+      ? withCommand('To keep it from running, revoke it', `celeriac queues revoke ${taskId}`)
+      : withCommand('See what it waits for', `celeriac why ${taskId}`);
+  return `If the queued task is a job, the actions on jobs work once a worker has received it. ${action}`;
 }
 
 function limitAdvice(

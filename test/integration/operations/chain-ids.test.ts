@@ -4,8 +4,8 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, expect, test } from '@jest/globals';
-import { chain, chord, type Blocker, type Celeriac, type JobManager } from '../../../src/index.ts';
-import { useRedis } from '../../support/fixture.ts';
+import { Celeriac, chain, chord, type Blocker, type JobManager } from '../../../src/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { startWorker } from '../../support/processes.ts';
@@ -126,6 +126,13 @@ test('the last id names the task whose failure it has inherited, and that task h
     advice: `Run that task again: celeriac tasks rerun ${first}`,
   });
   expect(await app.why(first)).not.toHaveProperty('blockedBy');
+  await expect(jobs.pauseJob(last)).rejects.toThrow(`Run that task again: \`celeriac tasks rerun ${first}\``);
+  expect((await api.ask(keyOf('root'), 'POST', `/jobs/${last}/pause`)).body).toMatchObject({
+    status: 409,
+    blocked_by: first,
+  });
+  const foreign = await api.ask(keyOf('alice'), 'POST', `/jobs/${last}/pause`);
+  expect([foreign.status, foreign.text.includes(first)]).toEqual([403, false]);
   gate.open();
   await app.history.rerun(first);
   expect(await app.asyncResult(last).get({ timeout: 30 })).toBe('done');
@@ -190,6 +197,68 @@ test("a chord's body names the paused job inside a part, rather than a part that
     advice: `Resume that job: celeriac jobs resume ${first}`,
   });
   gate.open();
+});
+
+test('a chain whose failed job was resumed is not shown as failed once it has succeeded', async () => {
+  const gate = closedGate();
+  const { first, last, canvas } = chainOf('left.fails-job', [gate.path, '']);
+  await canvas.applyAsync();
+  await until('the failure to be inherited', async () => (await app.asyncResult(last).state()) === 'FAILURE');
+  await reaches(first, 'failed');
+  gate.open();
+  await jobs.resumeJob(first);
+  await app.asyncResult(last).get({ timeout: 30 });
+  const { summary, tasks } = await app.history.workflow(first);
+  expect(summary).toBe('All known tasks of this workflow have finished.');
+  expect(tasks.find(({ id }) => id === first)).toMatchObject({ state: 'RESUMED', exception: null, isBlocking: false });
+  expect((await app.history.workflow(last)).summary).toBe(summary);
+});
+
+test('no advice says that the resume of a part continues a failed chord', async () => {
+  const [gate, part] = [closedGate(), randomUUID()];
+  const parts = [app.signature('left.fails-job', { args: [gate.path, ''], taskId: part })];
+  const body = await chord(parts, app.signature('tasks.echo')).applyAsync();
+  const { advice } = await whyOnceBlocked(body.id, { taskId: part, place: 'ended' });
+  expect(advice).toBe('The chord stays failed, whatever becomes of that part. Send the chord again');
+  await until('the chord to fail', async () => (await body.state()) === 'FAILURE');
+  for (const action of ['pauseJob', 'resumeJob'] as const)
+    await expect(jobs[action](body.id)).rejects.toThrow(`which has failed. ${advice}`);
+  gate.open();
+  await reaches(await jobs.resumeJob(part), 'completed');
+  expect((await app.history.workflow(body.id)).summary).toContain(`has failed at left.fails-job[${part}]`);
+});
+
+test('a queued job that no worker has received is not offered for a pause, and a purge cancels it', async () => {
+  const owner = autoClose(new Celeriac('left', { brokerUrl: url, resultBackend: url }));
+  owner.task('left.job', { job: true }, () => null);
+  const queue = 'idle';
+  const { first, last, canvas } = chainOf('left.job', [], { queue });
+  await canvas.applyAsync();
+  await chord([app.signature('left.job', { taskId: 'part', queue })], app.signature('tasks.echo')).applyAsync();
+  await app.sendTask('left.job', { taskId: 'by-name', queue });
+  await app.sendTask('python.job', { taskId: 'marked', queue, headers: { metadata: {} } });
+  for (const id of [first, last]) {
+    await expect(jobs.pauseJob(id)).rejects.toThrow(
+      `once a worker has received it. See what it waits for: \`celeriac why ${first}\``,
+    );
+    await expect(jobs.cancelJob(id)).rejects.toThrow(`revoke it: \`celeriac queues revoke ${first}\``);
+  }
+
+  expect(await owner.control.purge({ queues: [queue] })).toBe(4);
+  for (const id of [first, 'part', 'by-name', 'marked'])
+    expect(await jobs.getJob(id)).toMatchObject({ status: 'cancelled', state: 'REVOKED' });
+  expect(await app.why(last)).toMatchObject({
+    taskState: 'FAILURE',
+    blockedBy: { taskId: first, state: 'REVOKED', isJob: true },
+  });
+});
+
+test('the last id names a plain task that was purged', async () => {
+  const { first, last, canvas } = chainOf('left.fails', [], { queue: 'idle' });
+  await canvas.applyAsync();
+  await app.control.purge({ queues: ['idle'] });
+  expect(await jobs.findJob(first)).toBeNull();
+  expect((await app.why(last)).blockedBy).toMatchObject({ taskId: first, state: 'REVOKED', isJob: false });
 });
 
 test('an id that no workflow names is refused without a blocker', async () => {
