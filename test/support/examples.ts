@@ -30,7 +30,10 @@ export const isTracing = (example: Example): boolean => isFrom('@opentelemetry/s
 const MANUAL = ['start', 'write', 'run', 'reference', 'reference/api'];
 
 /** These pages have tests of their own: they show parts of files, or need other packages. */
-const PARTS = ['getting-started.md', 'pausable-job.md', 'django.md', 'nestjs.md', 'web-apps.md'];
+const PARTS = ['getting-started.md', 'pausable-job.md', 'django.md', 'web-apps.md'];
+
+/** The NestJS example is tested in samples.long.test.ts, which installs NestJS. */
+const needsNest = (code: string): boolean => code.includes("from '@nestjs/");
 
 const ENDINGS: Readonly<Record<string, string>> = { ts: 'ts', js: 'mjs', yaml: 'yaml', json: 'json', python: 'py' };
 
@@ -57,7 +60,8 @@ export function writeExamples(urlOf: (url: string) => string): {
     mkdirSync(join(folder, name));
     if (page !== 'README.md') writeFileSync(join(folder, name, 'tasks.ts'), "export * from '../readme/tasks.js';");
     const blocks = [...readFileSync(join(root, page), 'utf8').matchAll(/^```(\w+)\n([^]*?)^```/gm)];
-    return blocks.map(([, language = '', code = ''], index): Example => {
+    const runnable = blocks.filter(([block]) => !needsNest(block));
+    return runnable.map(([, language = '', code = ''], index): Example => {
       const [, own] = /^(?:\/\/|#) ([\w-]+\.(?:ts|mjs|yaml|json|py))\n/.exec(code) ?? [];
       const ending = code.includes('require(') ? 'cjs' : (ENDINGS[language] ?? 'txt');
       const file = join(folder, name, own ?? `${name}-${index + 1}.${ending}`);

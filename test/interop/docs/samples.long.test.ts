@@ -34,7 +34,7 @@ beforeAll(async () => {
     export const app = new Celeriac('shop', { brokerUrl: process.env['URL']!, resultBackend: process.env['URL']! });`,
   );
   const files = [
-    copySample('write/nestjs.md', 'tasks.module.ts'),
+    copySample('write/embedding.md', 'tasks.module.ts'),
     copySample('write/tasks.md', 'transaction.ts'),
     copySample('write/middleware.md', 'orders.ts'),
     copySample('reference/checkpoints.md', 'events.ts'),
