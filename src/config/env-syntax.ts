@@ -18,10 +18,10 @@ export function parseEnvText(text: string): ParsedEnv {
   const parse = (first: number, last: number): [string, string][] =>
     Object.entries(dotenv().parse(lines.slice(first, last + 1).join('\n')));
   for (let at = 0; at < lines.length; at += 1) {
-    const [line = '', place] = [lines[at], `line ${at + 1}`];
+    const [line = '', location] = [lines[at], `line ${at + 1}`];
     const [name, ownValue = ''] = parse(at, at)[0] ?? [];
     if (name === undefined) {
-      if (!/^\s*(?:#|$)/u.test(line)) warnings.push(`${place} is ignored, because it is not NAME=value`);
+      if (!/^\s*(?:#|$)/u.test(line)) warnings.push(`${location} is ignored, because it is not NAME=value`);
       continue;
     }
     const written = line.replace(/^.*?[=:]/u, '');
@@ -29,13 +29,14 @@ export function parseEnvText(text: string): ParsedEnv {
     let value = ownValue;
     if (quote === undefined) {
       if (/^(?:[^#]*[^\s#])?#/u.test(written))
-        warnings.push(`${place}: the value of ${name} ends at "#"; put it in quotes to keep the rest`);
+        warnings.push(`${location}: the value of ${name} ends at "#"; put it in quotes to keep the rest`);
     } else if (ownValue.startsWith(quote)) {
       // dotenv has kept the quote, so this line does not close it.
       const last = lines.findIndex((later, index) => index > at && later.replaceAll(`\\${quote}`, '').includes(quote));
       const whole = parse(at, last)[0]?.[1] ?? quote;
       if (!whole.startsWith(quote)) [value, at] = [whole, last];
-      else warnings.push(`${place}: the value of ${name} has no closing quote at its end, so it includes its quotes`);
+      else
+        warnings.push(`${location}: the value of ${name} has no closing quote at its end, so it includes its quotes`);
     }
     // dotenv differs from the shell in these two escapes, as in "{\"a\": 1}" and "C:\certs\root.pem".
     variables.set(name, quote === '"' ? value.replaceAll('\\"', '"').replaceAll('\r', '\\r') : value);

@@ -1,6 +1,6 @@
 /**
- * Passes the time at which a canvas was sent on to its later steps. A revoke expires, so that its id can be used again,
- * but it applies to a canvas that existed then, however late the step comes. Celery has no counterpart.
+ * Passes the time at which a canvas was sent on to its later tasks. A revoke expires, so that its id can be used again,
+ * but it applies to a canvas that existed then, however late the task comes. Celery has no counterpart.
  *
  * A message's delivery tag has its send time. That stands for the time of its canvas until the difference can matter:
  * once a worker knows of a revoke, or after a long wait or run. So most messages never have the property.
@@ -27,21 +27,21 @@ export function canvasTimeIn(properties: Readonly<Record<string, unknown>>): num
 
 /**
  * Returns for how long after a revoke a canvas still counts as sent before it. This allows for clocks that differ, and
- * for a time that is only that of a later step. No program can use the id again so soon.
+ * for a time that is only that of a later task. No program can use the id again so soon.
  */
 export function revokeMarginMs(revokeExpiresSeconds: number): number {
   return (revokeExpiresSeconds * 1000) / 2;
 }
 
 /**
- * Makes the messages that a run sends from now on steps of its canvas. A handler's own calls are new ones.
+ * Makes the messages that a run sends from now on part of its canvas. A handler's own calls are new ones.
  * @param startedAtMs - stands for the send time of a message from Python, which has none
  */
 export function continueCanvas(run: Run, startedAtMs: number | null = null): void {
   run[CONTINUES] = { startedAtMs };
 }
 
-/** Makes the tasks with these ids steps of a run's canvas, when the run sends them. */
+/** Makes the tasks with these ids part of a run's canvas, when the run sends them. */
 export function addToCanvas(run: Run, ids: readonly unknown[]): void {
   for (const id of ids) (run[ADDED] ??= new Set()).add(id);
 }

@@ -26,10 +26,10 @@ export interface DatabaseOptions {
 
 /** Long enough for the short transactions of other workers, and too short to hold up other results noticeably. */
 const BRIEF_LOCK_WAIT_MS = 25;
-/** Writes that wait for locked rows take turns of this length. */
+/** A write waits this long for a locked row, and then lets the other waiting writes try. */
 const LOCK_WAIT_MS = 1000;
-/** A write logs a warning after waiting for this many turns. */
-const TURNS_UNTIL_WARNING = 5;
+/** A write logs a warning after this many waits. */
+const WAITS_UNTIL_WARNING = 5;
 
 export class Database {
   readonly dialect: Dialect;
@@ -69,13 +69,13 @@ export class Database {
    */
   write<T>(what: string, work: Work<T>): Promise<T> {
     return this.#withRetries(what, async () => {
-      for (let turns = 0; ; turns += 1) {
+      for (let waits = 0; ; waits += 1) {
         try {
-          return await (turns === 0 ? this.#main : this.#waiting).transact(work);
+          return await (waits === 0 ? this.#main : this.#waiting).transact(work);
         } catch (error) {
           if (errorKindOf(error) !== 'locked') throw error;
         }
-        if (turns === TURNS_UNTIL_WARNING) {
+        if (waits === WAITS_UNTIL_WARNING) {
           this.#options.logger.warn(`${what} yet: waiting for a lock that another database transaction holds`);
         }
       }

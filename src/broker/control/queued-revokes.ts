@@ -13,8 +13,8 @@
  * No state ends with time, so an outage or a queue without workers only delays the search. Each worker has a copy of
  * this state, which is on the safe side when it is out of date.
  *
- * A later step of a canvas has no message yet when it is revoked. It is judged by the time of its canvas
- * (protocol/canvas-time.ts). Python's messages have no time, so the search also records those that lead to such a step.
+ * A later task of a canvas has no message yet when it is revoked. It is judged by the time of its canvas
+ * (protocol/canvas-time.ts). Python's messages have no time, so the search also records those that lead to such a task.
  */
 import type { Logger } from '../../log.ts';
 import { canvasTimeIn, revokeMarginMs } from '../../protocol/canvas-time.ts';
@@ -31,7 +31,6 @@ import type { BrokerKeys } from '../base/keys.ts';
 import { PLACES } from '../places/place-names.ts';
 import { isDeferred, type PlaceSettings } from '../places/place.ts';
 import { literalPartOf, Places } from '../places/places.ts';
-import { inBase64, laterStepsOf } from './later-steps.ts';
 import { MAX_TERMS, queueGroup } from './revoke-search.ts';
 import { isUncheckedFor, logMembersOf, searchNameOf, tagOf, type RevokedSettings } from './revoked-store.ts';
 
@@ -65,7 +64,7 @@ const RETRY_MS = 2000;
 const CHUNK = 1000;
 const LIVE_PLACES = PLACES.filter((place) => place !== 'dead-letter');
 
-/** Precedes the tag of a message in `revoked-messages` if only a later step of its canvas is revoked. */
+/** Precedes the tag of a message in `revoked-messages` if only a later task of its canvas is revoked. */
 const BEFORE = 'before:';
 
 const READ = defineScript({
@@ -139,7 +138,7 @@ export class QueuedRevokes {
     return time <= this.#latestMs + this.#marginMs ? time : undefined;
   }
 
-  /** Returns true if a step was revoked after its canvas was sent. The promise never rejects. */
+  /** Returns true if a later task was revoked after its canvas was sent. The promise never rejects. */
   hasStep(id: string, decode: () => Envelope, canvasAtMs: number): false | Promise<boolean> {
     // Each revoke that could apply is still in force, so the worker has it in memory.
     if (Date.now() - canvasAtMs < this.#marginMs) return false;
@@ -211,10 +210,10 @@ export class QueuedRevokes {
     );
   }
 
-  /** Returns true if a message has no send time, and one of these revokes has the id of a later step. */
+  /** Returns true if a message has no send time, and one of these revokes has the id of a later task. */
   #leadsToRevoked({ revokes, checks }: Unchecked, envelope: Envelope, queue: string): boolean {
     if (revokes.size === 0 || sentAtMs(tagOf(envelope)) !== null) return false;
-    return laterStepsOf(envelope).some((id) => (revokes.get(id) ?? 0) > (checks.get(queue) ?? 0));
+    return laterIdsOf(envelope).some((id) => (revokes.get(id) ?? 0) > (checks.get(queue) ?? 0));
   }
 
   #searchInBackground(): void {
@@ -303,4 +302,18 @@ export class QueuedRevokes {
     this.#isStale = true;
     return RETRY_MS;
   }
+}
+
+/** Returns the ids of a canvas's later tasks. They are in the message's body, and are found only in uncompressed JSON. */
+function laterIdsOf({ body }: Envelope): string[] {
+  const text = Buffer.from(body, 'base64').toString();
+  return Array.from(text.matchAll(/"task_id": ?"([^"\\]+)"/gu), ([, id]) => id as string);
+}
+
+/** Returns three strings, one of which is in the base64 of any data that contains this ASCII text. */
+function inBase64(text: string): string[] {
+  return [0, 1, 2].map((skipped) => {
+    const rest = text.slice(skipped);
+    return Buffer.from(rest.slice(0, rest.length - (rest.length % 3))).toString('base64');
+  });
 }

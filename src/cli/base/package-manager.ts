@@ -72,9 +72,9 @@ function describe(name: string, version: string | undefined): PackageManager {
       return { ...usual, run: 'bun run', docker: install('bun.lock*', pinned) };
     case 'yarn': {
       if (version === undefined || version.startsWith('1.')) return { ...usual, docker: install('yarn.lock', pinned) };
-      const steps = install('yarn.lock .yarnrc.ym[l]', `--package @yarnpkg/cli-dist@${version} yarn`, '--immutable');
+      const lines = install('yarn.lock .yarnrc.ym[l]', `--package @yarnpkg/cli-dist@${version} yarn`, '--immutable');
       // The image starts the worker without Yarn, so Plug'n'Play would find no package.
-      return { ...usual, hasExec: false, docker: `ENV YARN_NODE_LINKER=node-modules\n${steps}` };
+      return { ...usual, hasExec: false, docker: `ENV YARN_NODE_LINKER=node-modules\n${lines}` };
     }
     default:
       return NPM;

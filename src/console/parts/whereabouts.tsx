@@ -32,13 +32,13 @@ export function Explanation({ why, workflow, noun = 'task' }: ExplanationProps) 
   return (
     <p class="explanation">
       <Sentence links={linksOf(counts, { why, workflow })}>{text}</Sentence> {why.task_state === 'UNKNOWN' && note}{' '}
-      {nextStepOf(why)}
+      {adviceOf(why)}
     </p>
   );
 }
 
 /** Returns the link that corresponds to the advice of `celeriac why`. */
-function nextStepOf(why: Whereabouts): ComponentChildren {
+function adviceOf(why: Whereabouts): ComponentChildren {
   const { task_id: id, waits_for: waitsFor, queue, worker, dead_letter, resumed_as } = why;
   if (why.will_be_discarded !== null || why.blocked_by !== undefined) return null;
   if (resumed_as !== null) return <a href={link('jobs', resumed_as)}>Open that job</a>;

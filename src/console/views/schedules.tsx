@@ -47,7 +47,7 @@ export function Schedules({ params: { search, cursor } }: Route) {
 }
 
 function Pages({ offset, shown, total }: { offset: number; shown: number; total: number }) {
-  const turnTo = (to: number) => () => setParams({ cursor: to > 0 ? String(to) : undefined });
+  const goTo = (to: number) => () => setParams({ cursor: to > 0 ? String(to) : undefined });
   const isPart = shown > 0 && (offset > 0 || total > PAGE_SIZE);
   return (
     <>
@@ -55,8 +55,8 @@ function Pages({ offset, shown, total }: { offset: number; shown: number; total:
         {isPart && `${count(offset + 1)}–${count(offset + shown)} of `}
         {pluralize(total, 'schedule')}
       </span>
-      {offset > 0 && <button onClick={turnTo(Math.min(offset, total) - PAGE_SIZE)}>Previous</button>}
-      {offset + PAGE_SIZE < total && <button onClick={turnTo(offset + PAGE_SIZE)}>Next</button>}
+      {offset > 0 && <button onClick={goTo(Math.min(offset, total) - PAGE_SIZE)}>Previous</button>}
+      {offset + PAGE_SIZE < total && <button onClick={goTo(offset + PAGE_SIZE)}>Next</button>}
     </>
   );
 }

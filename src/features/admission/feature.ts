@@ -45,14 +45,14 @@ export const admission: Feature = {
           debounced,
           destination: app.sender.destinationOf(taskName, options),
           revoked: parts.revoked,
-          send: (call, place) =>
+          send: (call, request) =>
             next(taskName, call, async (envelope) => {
               if (!isSameScope(config, envelope.headers, headers))
                 throw new ConfigError(
                   `task "${taskName}": debounce needs the scope before beforeTaskPublish. Set it with app.withScope()`,
                 );
               await findUnique(envelope.headers)?.stamp(envelope.headers);
-              return debounced().park(envelope, place);
+              return debounced().park(envelope, request);
             }),
         });
       },

@@ -1,4 +1,4 @@
-/** Groups failed tasks by the type of their error and the place in the application that raised it. */
+/** Groups failed tasks by the type of their error and the location in the application that raised it. */
 import { createHash } from 'node:crypto';
 import { originOf } from './error-origin.ts';
 import type { ErrorOrigin, TaskRecord } from './record.ts';
@@ -57,7 +57,7 @@ function originOfTask({ origin, traceback }: TaskRecord): ErrorOrigin | undefine
  */
 export function groupIdOf(task: TaskRecord): string {
   const origin = originOfTask(task);
-  const place = origin && [
+  const location = origin && [
     origin.file
       .split(/[/\\]/u)
       .slice(-2)
@@ -66,7 +66,7 @@ export function groupIdOf(task: TaskRecord): string {
       ? origin.line
       : origin.function,
   ];
-  const key = JSON.stringify([typeOf(task), place ?? errorPatternOf(task)]);
+  const key = JSON.stringify([typeOf(task), location ?? errorPatternOf(task)]);
   return createHash('sha256').update(key).digest('hex').slice(0, 16);
 }
 

@@ -64,7 +64,7 @@ export function ceilingOf({ used, limit }: MemoryUsage): number {
 }
 
 /** Sends a write that changes nothing, but that a full server refuses. */
-export async function refusesWrites(redis: RedisPort, absentKey: string): Promise<boolean> {
+async function refusesWrites(redis: RedisPort, absentKey: string): Promise<boolean> {
   try {
     await redis.command('SET', absentKey, '', 'XX');
     return false;

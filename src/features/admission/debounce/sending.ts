@@ -28,7 +28,7 @@ export interface DebouncePorts {
   /** The tasks that this process revoked, even if the workers have not received the revoke yet. */
   readonly revoked: Revoked;
   /** Sends the call and returns its id. Returns null without sending if the pending call has changed. */
-  readonly send: (options: SendOptions, place: DebounceRequest) => Promise<string | null>;
+  readonly send: (options: SendOptions, request: DebounceRequest) => Promise<string | null>;
 }
 
 /**

@@ -80,11 +80,11 @@ export function uniqueSending(
   };
   const pushWith =
     (read: KeyReader): Push =>
-    async (envelope, [place, ...others]) => {
+    async (envelope, [destination, ...others]) => {
       const { headers, properties } = envelope;
       const key = await keyOf(envelope, read);
       if (key !== null && replacesSameKey(headers, key, read)) headers[SAME_KEY_HEADER] = true;
-      if (key === null || place === undefined || others.length > 0) {
+      if (key === null || destination === undefined || others.length > 0) {
         await stamp(headers);
         return false;
       }
@@ -95,7 +95,7 @@ export function uniqueSending(
         tag,
         mark: markOf(headers),
         isIntermediate: isIntermediatePart(headers, id, key),
-        ...place,
+        ...destination,
         text: textOf(envelope),
         expiresAtMs: epochMsOf(headers['expires']),
       });

@@ -8,7 +8,7 @@ import * as documents from '../documents.ts';
 import { NoInput, operation } from './operation.ts';
 
 /** The findings that concern tasks rather than the setup, with their next steps. */
-const NEXT_STEPS: Partial<Record<Condition['kind'], string>> = {
+const ADVICE: Partial<Record<Condition['kind'], string>> = {
   'abandoned-tasks': 'Start a celeriac worker, which requeues them',
   'dead-letters': 'Check their reasons, and requeue or discard them',
 };
@@ -46,7 +46,7 @@ function conditionOf(
   { kind = 'other', unregistered, ...finding }: Finding,
   dropped: ReadonlySet<string | null>,
 ): Condition {
-  const [next = null, affected = null] = [NEXT_STEPS[kind], finding.counts?.[0]?.count];
+  const [next = null, affected = null] = [ADVICE[kind], finding.counts?.[0]?.count];
   const severity = next === null || unregistered?.every((name) => dropped.has(name)) === true ? 'info' : 'warning';
   const summary = withoutCommands(finding.text);
   return { kind, severity, subject: null, sinceMs: null, affected, summary, next, ...finding };

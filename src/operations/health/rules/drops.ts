@@ -10,7 +10,7 @@ const MAX_WORKERS = 5;
 const DEPLOY = 'deploy the task to all workers of its queue, or correct its name or route';
 const RESEND = 'the task runs there now. Send the calls again as new tasks, unless that is done';
 const NAMING = '. To see which task it is, set task_send_sent_event in the senders';
-const NEXT_STEPS: Readonly<Record<Drop['reason'], string>> = {
+const ADVICE: Readonly<Record<Drop['reason'], string>> = {
   expired: "compare their expiry with their wait in the queue, and the senders' clocks with the workers'",
   unregistered: `${DEPLOY}. Then requeue its dead letters`,
   discarded: `${DEPLOY}. Then send the calls again as new tasks, because a Python worker keeps nothing of them`,
@@ -48,7 +48,7 @@ export function dropConditions({ drops = [], tasks = [], nowMs }: Symptoms): Con
     const ranAtMs = new Map(runs.map(({ worker, atMs }) => [worker, atMs]));
     const isDeployed = isLoss && alike.every(({ worker, atMs }) => (ranAtMs.get(worker ?? '') ?? 0) > atMs);
     const severity = isDeployed ? 'info' : isLasting && share >= THRESHOLDS.criticalShare ? 'critical' : 'warning';
-    const next = isDeployed ? RESEND : `${NEXT_STEPS[reason]}${name === null && reason === 'expired' ? NAMING : ''}`;
+    const next = isDeployed ? RESEND : `${ADVICE[reason]}${name === null && reason === 'expired' ? NAMING : ''}`;
     return condition('dropped-task', severity, {
       ...{ cost: 'loses', subject: name, sinceMs: first.atMs, affected: own.length, counts: [calls], next },
       summary: `${ids.length > MAX_LINKED ? 'Over ' : ''}${calls.text}${name === null ? '' : ` of ${name}`} did not run, because ${cause}`,

@@ -10,7 +10,7 @@ import { FORGET, INDEX, PAGE, type IndexEntry, type IndexCursor, type IndexWalk 
 import { JOB_STATUSES, type JobStatus } from '../format/status.ts';
 import { WaitIndex } from './wait-index.ts';
 
-export type { IndexEntry, IndexCursor as IndexPlace };
+export type { IndexEntry, IndexCursor };
 
 /** The cursor for the first page, positioned before the newest job. */
 export const FIRST_CURSOR: IndexCursor = { id: '', score: '+inf' };
