@@ -3,7 +3,6 @@
  * carries that version, so progress without one is from before the task had the option. The first run also stores its format.
  */
 import type { Field, StoredProgress } from '../../../../backend/progress.ts';
-import { merged } from '../../../../util/values/objects.ts';
 import { Progress, type ProgressPorts, type WriteOptions } from '../../store/journal/call-progress.ts';
 import { isEmptyCheckpoint } from '../../store/format/checkpoint-format.ts';
 import { FORMAT_FIELD, STEP_COUNT, VERSION_FIELD } from '../../store/format/journal-fields.ts';
@@ -56,11 +55,11 @@ export class VersionedProgress extends Progress {
     return stored;
   }
 
-  override write(checkpoint: string, given: WriteOptions = {}): Promise<StoredProgress> {
-    const options = this.#isFirst === true ? withField(given, FORMAT) : given;
-    if (this.#option === undefined) return super.write(checkpoint, options);
+  override write(checkpoint: string, options?: WriteOptions): Promise<StoredProgress> {
+    const format = this.#isFirst === true ? [FORMAT] : [];
+    if (this.#option === undefined) return super.write(checkpoint, options, format);
     return this.storedVersion().then((version = this.#option) =>
-      super.write(checkpoint, withField(options, [VERSION_FIELD, String(version)])),
+      super.write(checkpoint, options, [...format, [VERSION_FIELD, String(version)]]),
     );
   }
 
@@ -68,10 +67,6 @@ export class VersionedProgress extends Progress {
     this.#isFirst = true;
     return super.clear();
   }
-}
-
-function withField(options: WriteOptions, field: Field): WriteOptions {
-  return merged(options, { fields: [...(options.fields ?? []), field] });
 }
 
 /** An early value, and the empty checkpoint of a job that was paused before its start, are no progress. */

@@ -20,6 +20,9 @@ interface Tree {
   nextChange?: Deferred<void> | undefined;
 }
 
+/** Most nodes never get a child, and share this set until they do. */
+const NO_CHILDREN = new Set<Activity>();
+
 export class Activity {
   readonly kind: ActivityKind;
   /** The name of a step. */
@@ -27,7 +30,7 @@ export class Activity {
   /** Releases or saves what the node has, because it will never end. */
   onAbandon: ((reason: AbandonReason) => unknown) | undefined;
   readonly #tree: Tree;
-  readonly #children = new Set<Activity>();
+  #children = NO_CHILDREN;
   #parent: Activity | undefined;
   #isOpen = true;
   #isBlocked = false;
@@ -95,6 +98,7 @@ export class Activity {
   open(kind: ActivityKind, name = ''): Activity {
     if (!this.#isOpen && this.#parent !== undefined) return this.#parent.open(kind, name);
     const child = new Activity(kind, name, this.#tree, this);
+    if (this.#children === NO_CHILDREN) this.#children = new Set();
     this.#children.add(child);
     this.#changed();
     return child;

@@ -52,14 +52,13 @@ export class Block {
   readonly activity: Activity;
   /** The paths of the lists and cursors that have started in this block. */
   readonly loops: Record<'list' | 'cursor', string[]> = { list: [], cursor: [] };
-  /** The lists and cursors of this block that have not succeeded, with the errors of those that have failed. */
-  readonly unfinishedLoops = new Map<Activity, unknown>();
   /** True once a step, list or cursor has started in this block. */
   hasParts = false;
   readonly #ports: BlockPorts;
   /** The steps and items directly inside this block whose functions are running. */
   #running: Set<Block> | undefined;
   readonly #chain: readonly Block[];
+  #unfinishedLoops: Map<Activity, unknown> | undefined;
   #failedSteps: Set<string> | undefined;
   #returned: Returned;
   /** The loops after whose start this block's code has returned at once, whatever else awaits them. */
@@ -125,6 +124,11 @@ export class Block {
     return this.#chain.some((block) => block.#hasThrown);
   }
 
+  /** The lists and cursors of this block that have not succeeded, with the errors of those that have failed. */
+  get unfinishedLoops(): Map<Activity, unknown> {
+    return (this.#unfinishedLoops ??= new Map());
+  }
+
   get loopPaths(): string[] {
     return [...this.loops.list, ...this.loops.cursor];
   }
@@ -185,7 +189,7 @@ export class Block {
 
   /** Call this when the block's code has returned. Nothing else would notice that the items of a forgotten list are missing. */
   checkLoops(): void {
-    for (const [loop, error] of this.unfinishedLoops) {
+    for (const [loop, error] of this.#unfinishedLoops ?? []) {
       if (loop.isAwaited && this.#leftLoops?.has(loop) !== true) continue;
       const state = error === undefined ? 'still runs' : `has failed (${errorMessage(error)})`;
       const who = this.kind === 'step' ? `step ${this.path}` : `the ${this.kind}`;

@@ -1,6 +1,7 @@
 /** Reads and writes the checkpoint and the journal of one call (backend/progress.ts, ../format/call.ts). */
 import {
   applyToProgress,
+  type Field,
   type ProgressAction,
   type ProgressAddress,
   type ProgressValues,
@@ -71,13 +72,23 @@ export class Progress {
     return (await this.#apply({ kind: 'pick', names })).fields;
   }
 
+  /** @param more - fields that a subclass adds to each write */
   write(
     checkpoint: string,
     { keepsCheckpoint = false, fields = [], drop = [], unlessSet = [], version, onPause }: WriteOptions = {},
+    more: readonly Field[] = [],
   ): Promise<StoredProgress> {
     const seconds = this.#ports.keys.settings.checkpointSeconds;
     const unlessFlagged = onPause === 'prevent';
-    const action = { kind: 'write', checkpoint, keepsCheckpoint, fields, drop, seconds, unlessFlagged } as const;
+    const action = {
+      kind: 'write',
+      checkpoint,
+      keepsCheckpoint,
+      fields: fields.concat(more),
+      drop,
+      seconds,
+      unlessFlagged,
+    } as const;
     const flags = onPause === undefined ? [] : this.#pauseFlags;
     return this.#apply(action, { flags, unlessSet, version });
   }
