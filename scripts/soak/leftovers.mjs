@@ -3,7 +3,7 @@
  * dead members. Call it only while no task or remote control request is in progress.
  */
 
-/** Keys that may be permanent (see docs/reference/redis-keys.md). Bindings are checked individually. */
+/** Keys that may be permanent (see docs/contributing/stored-data.md). Bindings are checked individually. */
 const LASTING =
   /^(?:_kombu\.binding(?:\.|_permanent\.|_deadlines$)|celeriac:quarantine$|celeriac:(?:members$|expiry$|python-queues$|revoke(?:-checks|-log|d-messages)$|failed(?:-index)?$|consumers:))/u;
 /** Keys that exist until their member leaves or is recovered. */

@@ -1,4 +1,4 @@
-/** The keys that may remain in Redis when no task is left, with their lifetimes (docs/reference/redis-keys.md). */
+/** The keys that may remain in Redis when no task is left, with their lifetimes (docs/contributing/stored-data.md). */
 import type { RedisPort } from '../../src/redis/base/port.ts';
 
 /**

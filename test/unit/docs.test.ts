@@ -144,7 +144,7 @@ describe('docs/contributing/dependencies.md', () => {
 });
 
 describe('docs/reference/redis-keys.md', () => {
-  test('lists every celeriac key', () => {
+  test('and stored-data.md together list every celeriac key', () => {
     const sources = [
       'broker/base',
       'backend/redis',
@@ -158,9 +158,9 @@ describe('docs/reference/redis-keys.md', () => {
     // These two come before the layer of jobs, and so make their keys themselves.
     for (const file of ['caching', 'throttle'])
       made.push(/[`}]celeriac:([a-z]+):/.exec(read(`src/tasks/context/${file}.ts`))?.[1] ?? '');
-    const listed = [...read('docs/reference/redis-keys.md').matchAll(/^\| `celeriac:([a-z]+)/gm)].map(
-      ([, name = '']) => name,
-    );
+    const [, internal = ''] = /^## Keys\n([^]*?)^## /m.exec(read('docs/contributing/stored-data.md')) ?? [];
+    const tables = read('docs/reference/redis-keys.md') + internal;
+    const listed = [...tables.matchAll(/^\| `celeriac:([a-z]+)/gm)].map(([, name = '']) => name);
     expect(made.length).toBeGreaterThan(5);
     expect([...new Set(listed)].toSorted()).toEqual([...new Set(made)].toSorted());
   });

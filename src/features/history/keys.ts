@@ -1,4 +1,4 @@
-/** The Redis keys of the task history, which is stored on the broker. See docs/reference/redis-keys.md. */
+/** The Redis keys of the task history, which is stored on the broker. See docs/contributing/stored-data.md. */
 import type { BrokerKeys } from '../../broker/base/keys.ts';
 
 export const HOUR_MS = 3_600_000;
