@@ -109,7 +109,7 @@ export class MemoryBudget implements WorkerFeature {
     const { delivery, body } = request;
     const { length } = delivery.raw;
     const isSmall = length < SMALL_BYTES && !body.isRewritten && !delivery.decode().headers['compression'];
-    // A delivery keeps its message both raw and as a parsed envelope.
+    // A delivery keeps its raw message, and needs as much again whenever its envelope is decoded.
     const bytes = isSmall ? 0 : 2 * length + estimateBytes(body, this.#options.maxBytes * REQUEUE_FACTOR);
     this.#heldBytes += bytes - request.heldBytes;
     request.heldBytes = bytes;
