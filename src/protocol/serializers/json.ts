@@ -56,6 +56,8 @@ export function loadsAsText(text: string): unknown {
 
 /** Returns true if the JSON may have the key `__type__`, whose characters can be written as escapes. */
 export function mayHaveTypedValue(text: string): boolean {
+  // Text with accents has many escapes. Without two plain underscores, only an escaped one (`\u005f`) can begin the key.
+  if (!text.includes('__')) return text.includes('\\u005');
   for (let at = text.indexOf('\\u00'); at !== -1; at = text.indexOf('\\u00', at + 4)) {
     const digit = text.charAt(at + 4);
     if (digit >= '5' && digit <= '7') return true;

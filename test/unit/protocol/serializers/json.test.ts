@@ -141,6 +141,16 @@ describe('loads', () => {
     },
   );
 
+  test('recognizes the key of a typed value, whichever of its characters are escaped', () => {
+    const escape = (character: string): string => `\\u00${character.charCodeAt(0).toString(16)}`;
+    const spell = (key: string, mask: number): string =>
+      key.replaceAll(/./gu, (character, at: number) => ((mask >> at) & 1 ? escape(character) : character));
+    const valueKey = spell('__value__', 511);
+    for (let mask = 0; mask < 256; mask += 1)
+      expect(loads(`{"${spell('__type__', mask)}": "decimal", "${valueKey}": "1.5"}`)).toBeInstanceOf(Decimal);
+    expect(() => loads(`{"_\\u005Ftype_\\u005F": "unknown", "${valueKey}": 1}`)).toThrow(DecodeError);
+  });
+
   test('returns safe integers as numbers and larger ones as bigints', () => {
     expect(loads('[9007199254740991, 9007199254740992, -9007199254740991, -9007199254740992]')).toEqual([
       9007199254740991,
