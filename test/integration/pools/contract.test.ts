@@ -197,9 +197,9 @@ describe.each(POOLS)('pool %s', (title, args) => {
     expect(await run('replace')).toBe(23);
   });
 
-  test('a report of progress lists no children, unlike a custom state and the final one', async () => {
+  test('progress and a custom state list no children, unlike the final state', async () => {
     const parent = await send('reporting_parent');
-    expect(await parent.get({ timeout: 60 })).toEqual([0, 1]);
+    expect(await parent.get({ timeout: 60 })).toEqual([0, 0]);
     expect(await parent.children()).toHaveLength(1);
   });
 

@@ -13,6 +13,6 @@ redis.call('HDEL', RECORD, 'ended', 'ended_as', 'ended_at', 'outcome', 'unstored
   'missing_since')
 for _, key in ipairs({ RECORD, CHECKPOINT, RESULTS }) do redis.call('PERSIST', key) end
 keep_job(INDEX, ID)
-write_status(true)
+write_status()
 write_state()
 return 'done'
