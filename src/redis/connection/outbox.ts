@@ -6,15 +6,31 @@
  */
 import { asError } from '../base/errors.ts';
 import type { RedisArgument, RedisPort, Script } from '../base/port.ts';
-import type { ChunkCall, ChunkSender, PendingCall } from '../scripting/chunked-script.ts';
 
 /** Redis serves one such chunk in about a millisecond, while this process handles the reply to the one before. */
 const MAX_CHUNK_CALLS = 50;
 /** A larger call gets a chunk of its own. */
 const MAX_CHUNK_BYTES = 256 * 1024;
 
+export interface ChunkCall {
+  readonly keys: readonly string[];
+  readonly args: readonly RedisArgument[];
+  /** Calls with the same subject, such as a job's id, never share a chunk, and are first sent in their order. */
+  readonly subject: string;
+}
+
+export interface PendingCall<Output> {
+  readonly call: ChunkCall;
+  resolve(output: Output): void;
+  reject(error: Error): void;
+}
+
+export interface ChunkSender<Output> {
+  send(redis: RedisPort, chunk: readonly PendingCall<Output>[]): Promise<void>;
+}
+
 interface OpenChunk {
-  /** The chunk's place among the waiting commands. */
+  /** The chunk's index among the waiting commands. */
   readonly position: number;
   readonly calls: PendingCall<unknown>[];
   bytes: number;

@@ -5,26 +5,12 @@
 import { asError, isReplyError, replyError } from '../base/errors.ts';
 import { isOutage, isOutOfMemory } from '../base/classify-error.ts';
 import type { RedisArgument, RedisPort } from '../base/port.ts';
+import type { ChunkCall, ChunkSender, PendingCall } from '../connection/outbox.ts';
 import { RedisReplyError } from '../../errors.ts';
-import { LuaScript, type ScriptCall, type ScriptDefinition } from './script.ts';
-
-export interface ChunkCall extends Required<ScriptCall> {
-  /** Calls with the same subject, such as a job's id, never share a chunk, and are first sent in their order. */
-  readonly subject: string;
-}
-
-export interface PendingCall<Output> {
-  readonly call: ChunkCall;
-  resolve(output: Output): void;
-  reject(error: Error): void;
-}
+import { LuaScript, type ScriptDefinition } from './script.ts';
 
 interface Definition<Input extends readonly unknown[], Output> extends ScriptDefinition<Input, Output> {
   readonly call: (...input: Input) => ChunkCall;
-}
-
-export interface ChunkSender<Output> {
-  send(redis: RedisPort, chunk: readonly PendingCall<Output>[]): Promise<void>;
 }
 
 interface ChunkCollector {
