@@ -4,7 +4,6 @@
  */
 import { types } from 'node:util';
 import { ConfigError, DecodeError } from '../../errors.ts';
-import type { Logger } from '../../log.ts';
 import { dumps, EncodedJson, loads } from '../../protocol/serializers/json.ts';
 import { floatRepr } from '../../protocol/values/python-number.ts';
 import { fromWireOptions, toWireOptions } from '../../tasks/options/send-options.ts';
@@ -167,29 +166,23 @@ export function kindOf({ schedule }: EntryDefinition): EntryKind {
   return type === 'crontab' && (typeof timezone === 'string' || hasLastDay(String(days))) ? 'extended' : 'standard';
 }
 
-/** Warns if an entry has a user-defined schedule, whose code cannot be stored in Redis. */
-export function warnIfFlattened({ name, schedule }: EntryDefinition, logger: Logger): void {
-  if (schedule instanceof Crontab || schedule instanceof Interval) return;
-  logger.warn(
-    `beat: the entry "${name}" has a custom schedule, but redbeat never calls its isDue() and follows only its toJSON(): ` +
-      `${JSON.stringify(schedule.toJSON())}. Use crontab(), which accepts a timezone, or the default scheduler`,
-  );
-}
-
 /** The fields of a serialized crontab, in the order in which redbeat writes them. */
 const CRONTAB_FIELDS = ['__type__', 'minute', 'hour', 'day_of_week', 'day_of_month', 'month_of_year'];
 
 function writeSchedule(schedule: Schedule, name: string): Readonly<Record<string, unknown>> {
   const fields = schedule.toJSON();
-  if (fields['__type__'] === 'crontab') {
-    const names = typeof fields['timezone'] === 'string' ? [...CRONTAB_FIELDS, 'timezone'] : CRONTAB_FIELDS;
-    return Object.fromEntries(names.map((field) => [field, fields[field]]));
+  // Redis cannot store the code of a custom schedule. Python's redbeat cannot decode other types, such as solar. It may
+  // take over from this beat, and would then crash every time it read the entry.
+  if (!(schedule instanceof Crontab || schedule instanceof Interval)) {
+    const given =
+      fields['__type__'] === 'solar' ? schedule.toString() : 'a custom schedule, whose isDue() it cannot store';
+    throw new ConfigError(
+      `entry "${name}": redbeat supports only intervals and crontabs, not ${given}. Use crontab(), which accepts a timezone, or the default scheduler`,
+    );
   }
-  if (fields['__type__'] === 'interval')
-    return { ...fields, every: new EncodedJson(floatRepr(Number(fields['every']))) };
-  // Python's redbeat cannot decode other schedule types, such as solar. It may share this schedule in Redis and take
-  // over from this beat, and would then crash every time it read the entry.
-  throw new ConfigError(`entry "${name}": redbeat supports only intervals and crontabs, not ${schedule.toString()}`);
+  if (schedule instanceof Interval) return { ...fields, every: new EncodedJson(floatRepr(Number(fields['every']))) };
+  const names = typeof fields['timezone'] === 'string' ? [...CRONTAB_FIELDS, 'timezone'] : CRONTAB_FIELDS;
+  return Object.fromEntries(names.map((field) => [field, fields[field]]));
 }
 
 function objectOf(value: unknown, what: string): Readonly<Record<string, unknown>> {

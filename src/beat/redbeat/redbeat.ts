@@ -5,15 +5,18 @@
 import { publishRetry } from '../../broker/routing/publish-retry.ts';
 import type { CoreApp } from '../../client/app.ts';
 import type { SendOptions } from '../../client/send.ts';
-import { ConfigError, DecodeError } from '../../errors.ts';
-import type { Logger } from '../../log.ts';
+import { ConfigError, DecodeError, IllegalStateError } from '../../errors.ts';
+import { scopeOf, type ScopeConfig } from '../../protocol/scope.ts';
 import { expectEnd, lastMember, scanMembers } from '../../protocol/serializers/json-scan.ts';
+import { joinedHeaders } from '../../protocol/task-message.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
 import { clusterPrefixOf } from '../../redis/base/port.ts';
+import { currentHeaders } from '../../tasks/context/passed-headers.ts';
 import { scheduleContext } from '../context.ts';
 import { readEntry as readFields } from '../entries.ts';
+import type { EntryDefinition } from '../entry.ts';
 import type { Schedule } from '../schedules/schedule.ts';
-import { warnIfFlattened, type RedBeatEntry } from './record.ts';
+import type { RedBeatEntry } from './record.ts';
 import { redbeatSettings } from './settings.ts';
 import { readEntry, RedBeatStore } from './store.ts';
 import { forwarded, received } from '../../protocol/forwarding.ts';
@@ -45,13 +48,13 @@ const LIST_CHUNK = 500;
 /** The periodic tasks in Redis. The package exports it as `RedBeat`, from src/app. */
 export class CoreRedBeat {
   readonly #store: RedBeatStore;
-  readonly #logger: Logger;
+  readonly #config: ScopeConfig;
 
   constructor(app: CoreApp) {
     const { config } = app;
     const { target, connection, keys } = redbeatSettings(config);
     const redis = openRedis(target, { ...connection, ...publishRetry(config), holdsProcess: false });
-    this.#logger = app.logger;
+    this.#config = config;
     this.#store = new RedBeatStore(redis, keys.at(redis), scheduleContext(config));
   }
 
@@ -59,16 +62,16 @@ export class CoreRedBeat {
    * Creates or replaces an entry. A new entry first runs at its next scheduled time. An existing entry keeps its last
    * run time and run count. A changed crontab counts from now, but a run that was already due is still sent.
    *
-   * @throws ConfigError if the entry is invalid or redbeat does not support its schedule, or EncodeError if the
-   * arguments are not JSON-serializable.
+   * @throws ConfigError if the entry is invalid or redbeat does not support its schedule, EncodeError if the
+   * arguments are not JSON-serializable, or IllegalStateError if its `headers` lack the caller's scope.
    */
   async save({ name, enabled = true, ...given }: RedBeatEntryOptions): Promise<void> {
     const own = Object.entries(given).filter(([field]) => !RUN_FIELDS.has(field));
     // The arguments of a loaded entry keep their types.
     const fields = Object.fromEntries(own.map(([field, value]) => [field, forwarded(value)]));
     const definition = { ...readFields(name, fields, 'redbeat'), enabled };
+    requireOwnScope(this.#config, definition);
     await this.#withStore((store) => store.save([definition], Date.now()));
-    warnIfFlattened(definition, this.#logger);
   }
 
   /**
@@ -171,6 +174,17 @@ export class CoreRedBeat {
     if (redis.clusterPrefix === null) await clusterPrefixOf(redis);
     return use(this.#store);
   }
+}
+
+/** An entry inherits no scope, because one for all tenants may be saved during the request of a single tenant. */
+function requireOwnScope(config: ScopeConfig, { name, options }: EntryDefinition): void {
+  const own = joinedHeaders(options.headers ?? {});
+  const missing = Object.keys(scopeOf(config, currentHeaders()) ?? {}).find((header) => own[header] === undefined);
+  if (missing === undefined) return;
+  throw new IllegalStateError(
+    `entry "${name}" is saved within a scope, but the beat would send it without one. ` +
+      `Give it the header "${missing}" in options.headers, with null if it belongs to no tenant`,
+  );
 }
 
 function ignoreUnreadable(error: unknown): null {

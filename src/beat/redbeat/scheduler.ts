@@ -31,7 +31,6 @@ import {
   currentChange,
   isEntryDue,
   kindOf,
-  warnIfFlattened,
   writeDefinition,
   type RedBeatDefinition,
   type RedBeatEntry,
@@ -113,10 +112,7 @@ export class RedBeatScheduler implements Scheduler {
     this.#statics = readEntries(this.#app).map((entry) => ({ ...entry, enabled: true }));
     // Serialize the entries and discard the output, only so that an invalid one fails at startup. They are written to
     // Redis in the first tick, because a tick is retried if Redis is unreachable and `open()` is not.
-    for (const entry of this.#statics) {
-      writeDefinition(entry);
-      warnIfFlattened(entry, this.#app.logger);
-    }
+    for (const entry of this.#statics) writeDefinition(entry);
     return Promise.resolve();
   }
 

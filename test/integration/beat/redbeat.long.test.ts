@@ -668,11 +668,12 @@ describe('crontabs that Python cannot read', () => {
   });
 });
 
-test('a custom schedule gets a warning that names its entry', async () => {
+test('a custom schedule is refused, because its isDue() would never be called', async () => {
   const custom = { isDue: () => ({ isDue: false, nextSeconds: 1 }), toJSON: () => crontab().toJSON() };
-  await opened({ beatSchedule: { a: { task: 't', schedule: custom }, plain: every(1) } });
-  await programs().save({ name: 'b', task: 't', schedule: custom });
-  expect(log.map((line) => /^WARN.* "(\w+)" has a custom schedule/.exec(line)?.[1])).toEqual(['a', 'b']);
+  const refusal = 'redbeat supports only intervals and crontabs, not a custom schedule';
+  await expect(opened({ beatSchedule: { a: { task: 't', schedule: custom } } })).rejects.toThrow(`"a": ${refusal}`);
+  await expect(programs().save({ name: 'b', task: 't', schedule: custom })).rejects.toThrow(`"b": ${refusal}`);
+  expect(await programs().list()).toEqual([]);
 });
 
 test('a loaded entry can be changed and saved, and keeps a run that happened in between', async () => {

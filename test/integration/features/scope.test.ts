@@ -10,6 +10,7 @@ import {
   chord,
   crontab,
   currentTask,
+  RedBeat,
   signals,
   TaskHandler,
   type TaskContext,
@@ -434,4 +435,16 @@ test('a job keeps the scope in which it was created when it is resumed or restar
   await start();
   expect(await app.asyncResult(resumed).get(WAIT)).toBe('a');
   expect(await app.asyncResult(await as('b', () => manager.restartJob(resumed))).get(WAIT)).toBe('a');
+});
+
+test('a redbeat entry that is saved within a scope must name its own', async () => {
+  const { app, as } = await shop();
+  const redbeat = autoClose(new RedBeat(app));
+  const save = (name: string, headers = {}) => redbeat.save({ name, task: 'step', schedule: 60, options: { headers } });
+  await expect(as('a', () => save('lost'))).rejects.toThrow('Give it the header "Tenant" in options.headers');
+  await as('a', () => save('own', { Tenant: 'a' }));
+  await as('a', () => save('shared', { Tenant: null }));
+  await as(null, () => save('tenantless'));
+  await save('unscoped');
+  expect((await redbeat.list()).map(({ name }) => name)).toEqual(['own', 'shared', 'tenantless', 'unscoped']);
 });
