@@ -1,7 +1,7 @@
 /** Keeps the progress of a task, job or not, for its next attempt, and deletes it after a success. */
 import { CALL_HEADER } from '../../../protocol/origin.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
-import { isSuspended } from '../../../tasks/outcome/outcome.ts';
+import { isSuspended, type SuccessOutcome } from '../../../tasks/outcome/outcome.ts';
 import type { RetryPlan } from '../../../tasks/outcome/predicates.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';
@@ -43,10 +43,13 @@ async function keep(request: Request, known: string | undefined, dueMs: number, 
     .catch((error: unknown) => logger.warn(`the steps of task ${id} may expire before its next attempt`, { error }));
 }
 
-export function clearProgress(id: string, call: string, ports: Ports): Promise<void> {
-  return progressOf(id, call, ports)
-    .clear()
-    .catch((error: unknown) => ports.logger.warn(`the checkpoint of task ${id} was not deleted`, { error }));
+/** Ends the progress of a call that has succeeded. */
+export async function endProgress(id: string, { call, clearsCheckpoint }: SuccessOutcome, ports: Ports): Promise<void> {
+  if (call === undefined) return;
+  const progress = progressOf(id, call, ports);
+  await (clearsCheckpoint === true ? progress.clear() : progress.expire()).catch((error: unknown) =>
+    ports.logger.warn(`the checkpoint of task ${id} was not deleted`, { error }),
+  );
 }
 
 /** Returns the time of the next attempt in Unix milliseconds. */

@@ -67,6 +67,20 @@ describe('a task with steps', () => {
     },
   );
 
+  test.each(['rows.early', 'rows.late'])(
+    'leaves the position of a successful %s readable, but not to the same call sent again',
+    async (name) => {
+      const stored = async () => JSON.parse(String(await port.command('GET', keys.checkpoint(name)))) as unknown;
+      for (const runs of [2, 4]) {
+        await app.sendTask(name, { taskId: name });
+        await until('both attempts', async () => (await did()).length === runs);
+        await until('the end of the position', async () => JSON.stringify(await stored()).includes('expires_at'));
+        expect(await stored()).toMatchObject({ data: { next: 2 } });
+      }
+      expect(await did()).toEqual(['from 0', 'from 1', 'from 0', 'from 1']);
+    },
+  );
+
   test('keeps its steps in a retry with other arguments that says so', async () => {
     await go('next');
     const result = await app.sendTask('load.plain', { args: [{ file: 'first' }, 'next'] });

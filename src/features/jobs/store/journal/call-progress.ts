@@ -7,6 +7,7 @@ import {
   type ProgressValues,
   type StoredProgress,
 } from '../../../../backend/progress.ts';
+import { expiredCheckpoint, isEmptyCheckpoint } from '../format/checkpoint-format.ts';
 import { requireJobPrefix } from '../format/job-prefix.ts';
 import { NOTE_PREFIXES, OF_RUN, STEP_COUNT, VERSION_FIELD } from '../format/journal-fields.ts';
 import { ttlAfter, type JobKeys } from '../format/keys.ts';
@@ -100,6 +101,12 @@ export class Progress {
 
   async clear(): Promise<void> {
     await this.#apply({ kind: 'clear' });
+  }
+
+  /** Keeps a handler's own checkpoint from the next call with the same id and arguments, which would skip its rows. */
+  async expire(): Promise<void> {
+    const text = await this.readCheckpoint();
+    if (text !== null && !isEmptyCheckpoint(text)) await this.write(expiredCheckpoint(text), { drop: [VERSION_FIELD] });
   }
 
   /**
