@@ -21,12 +21,15 @@ export interface AbandonedOptions {
   readonly settings: BrokerSettings;
   readonly logger: Logger;
   readonly quarantineMaxLength: number;
-  /** Receives the `unacked` fields of the requeued messages that were suspended. */
-  readonly suspended?: Set<string>;
+  /** Whether suspended messages are requeued too. @defaultValue 'stay' */
+  readonly suspended?: 'stay' | 'go';
+  /** Receives the `unacked` fields of the suspended messages in queues without a celeriac worker. */
+  readonly found?: Set<string>;
 }
 
 /** Requeues the abandoned messages. @returns the number requeued */
-export async function requeueAbandoned({ redis, settings, suspended, ...options }: AbandonedOptions): Promise<number> {
+export async function requeueAbandoned(given: AbandonedOptions): Promise<number> {
+  const { redis, settings, suspended = 'stay', found, ...options } = given;
   const { keys, prioritySteps, deadletterQueue } = settings;
   const entries = new EntryReader(redis, keys, new Bindings(redis, keys), prioritySteps, deadletterQueue);
   const ownKeys = await scanKeys(redis, `${escapeGlob(keys.own)}*`);
@@ -36,7 +39,7 @@ export async function requeueAbandoned({ redis, settings, suspended, ...options 
   const requeue = async (place: 'parked' | 'limited', queue: string): Promise<number> =>
     undecided.has(queue) || (await COUNT_OTHER_CONSUMERS.run(redis, keys, queue, '')) > 0
       ? 0
-      : requeueDeferred(redis, settings, { place, queue }, 'go', suspended);
+      : requeueDeferred(redis, settings, { place, queue }, suspended, found);
   const requeueParked = (queue: string): Promise<number> => requeue('parked', queue);
   const recovery = new Recovery({ redis, keys, entries, instance: '', requeueParked, ...options });
   let messages = 0;

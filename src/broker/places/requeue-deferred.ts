@@ -20,7 +20,7 @@ const CHUNK = 500;
  * Requeues the messages that wait for an ETA or a limit, in the order in which they were waiting.
  *
  * @param suspended - whether parked messages of suspended tasks go too. A Python worker would run them from the start
- * @param goneSuspended - receives the fields of those that go
+ * @param found - receives the fields of those messages
  * @returns the number requeued
  */
 export async function requeueDeferred(
@@ -28,7 +28,7 @@ export async function requeueDeferred(
   settings: PlaceSettings,
   origin: Origin,
   suspended: 'stay' | 'go',
-  goneSuspended?: Set<string>,
+  found?: Set<string>,
 ): Promise<number> {
   const { keys } = settings;
   const { place, queue } = origin;
@@ -38,7 +38,7 @@ export async function requeueDeferred(
     const envelope = place === 'parked' ? readMessage(message.toString())?.envelope : undefined;
     if (envelope === undefined || waitsOf(envelope) === null) return false;
     if (suspended === 'stay') stayed += 1;
-    else goneSuspended?.add(field);
+    found?.add(field);
     return suspended === 'stay';
   };
 

@@ -17,6 +17,7 @@ import { seconds } from '../base/options.ts';
 import { print, printJson, warn } from '../base/printing.ts';
 
 interface RecoverFlags {
+  readonly suspended?: boolean;
   readonly orphans?: boolean;
   readonly dryRun?: boolean;
   readonly wait: number;
@@ -40,11 +41,11 @@ export function recoverCommand(): Command {
     .summary('Requeue the messages of dead workers.')
     .description(
       'Requeue the messages of dead celeriac workers, and tasks that wait for a limit. Running' +
-        ' celeriac workers handle both; use this command if none is running. It also requeues the suspended tasks and jobs of' +
-        ' each queue without a celeriac worker. A Python worker runs those from the start, or drops them if it lacks the task.' +
+        ' celeriac workers handle both; use this command if none is running.' +
         ' With --orphans, remove mailboxes and queues that dead' +
         ' workers and clients left in Redis instead.',
     )
+    .option('--suspended', 'also requeue suspended tasks, which a Python worker runs from the start')
     .option('--orphans', 'remove mailboxes and queues that no running worker or client uses')
     .option('--dry-run', 'with --orphans: only list them')
     .option('--wait <seconds>', 'how long a running client may take to read its replies', seconds, 5)
@@ -78,18 +79,19 @@ export function recoverCommand(): Command {
     });
 }
 
-async function requeueAndReport(app: Celeriac, { json = false }: RecoverFlags): Promise<void> {
+async function requeueAndReport(app: Celeriac, { json = false, suspended = false }: RecoverFlags): Promise<void> {
   const { logger, config } = app;
   const quarantineMaxLength = config.celeriacQuarantineMaxLength;
-  const suspended = new Set<string>();
+  const found = new Set<string>();
+  const options = { logger, quarantineMaxLength, found, suspended: suspended ? 'go' : 'stay' } as const;
   const { leased, messages } = await withBroker(app, 'write', async (redis, settings) => ({
     // Read the leases first, so that one that expires during the recovery is still reported.
     leased: (await readMembers(redis, settings.keys)).filter(mayBeAlive),
-    messages: await requeueAbandoned({ redis, settings, logger, quarantineMaxLength, suspended }),
+    messages: await requeueAbandoned({ redis, settings, ...options }),
   }));
   if (json) printJson({ messages });
   else print(`${pluralize(messages, 'message')} requeued.`);
-  if (suspended.size > 0) warn(suspendedNote(suspended.size));
+  if (found.size > 0 && !suspended) warn(suspendedNote(found.size));
   for (const [liveness, reason] of Object.entries(SKIP_REASONS)) {
     const skipped = leased.filter((member) => member.liveness === liveness);
     if (skipped.length > 0) warn(leaseNote(skipped, reason));
@@ -98,8 +100,8 @@ async function requeueAndReport(app: Celeriac, { json = false }: RecoverFlags): 
 
 function suspendedNote(count: number): string {
   return (
-    `That includes ${pluralize(count, 'suspended task')}. A Python worker runs such a task from the start, or drops it if it ` +
-    'lacks the task. A celeriac worker continues it with its finished steps.'
+    `Left ${pluralize(count, 'suspended task')} for the next celeriac worker. To go back to Python, add --suspended: ` +
+    'a Python worker runs such a task from the start, or drops it if it lacks the task.'
   );
 }
 

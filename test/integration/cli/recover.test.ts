@@ -103,7 +103,7 @@ test('recover requeues an interrupted task ahead of the tasks that waited for it
   expect(await redis.command('LINDEX', queue, -1)).toContain('interrupted');
 });
 
-test('recover counts the suspended tasks that it requeues, and warns that Python runs them from the start', async () => {
+test('recover leaves suspended tasks parked, unless --suspended hands them to Python', async () => {
   const queue = 'approvals';
   const waits = { steps: [], calls: [], values: ['approval'], untilMs: null, idleMs: 0 };
   for (const tag of ['plain', 'suspended-1', 'suspended-2']) {
@@ -114,9 +114,12 @@ test('recover counts the suspended tasks that it requeues, and warns that Python
   }
   expect(await recover()).toEqual({
     code: 0,
-    stdout: '3 messages requeued.\n',
-    stderr: expect.stringContaining('That includes 2 suspended tasks. A Python worker runs such a task from the start'),
+    stdout: '1 message requeued.\n',
+    stderr: expect.stringMatching(/^Left 2 suspended tasks for the next celeriac worker.*--suspended/u),
   });
+  expect(await redis.command('ZRANGE', keys.parked(queue), 0, -1)).toEqual(['suspended-1', 'suspended-2']);
+  expect(await redis.command('SMEMBERS', keys.unattended)).toEqual([queue]);
+  expect(await recover('--suspended')).toEqual({ code: 0, stdout: '2 messages requeued.\n', stderr: '' });
   expect(await redis.command('LLEN', queue)).toBe(3);
 });
 
