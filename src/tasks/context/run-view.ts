@@ -56,7 +56,7 @@ export function checkViews(taskName: string, instance: object | null, config: Sc
  */
 export function runOf(handler: object): TaskContext {
   const own = Reflect.get(handler, OWN_RUN) as TaskContext | undefined;
-  if (own !== undefined) return isLate(own) || sharingRuns.has(own) ? callingRun(own) : own;
+  if (own !== undefined) return runOfView(own);
   const current = currentTask();
   if (headerConfigOf(current.app).celeriacScopeHeaders.length === 0) return current;
   throw new IllegalStateError(
@@ -66,17 +66,22 @@ export function runOf(handler: object): TaskContext {
 }
 
 /**
- * Returns the run for a view that other runs may use too: a callback that one run has created for all keeps that run's view.
- * While that run lasts, the caller may as well be the run itself, behind a shared queue. No tenant is guessed then.
+ * A view can be read in the async context of another run, in two ways that look the same. Behind a shared queue, the view is
+ * right. In a callback that one run has created for all, the context is. So if their tenants differ, neither is chosen.
  */
-function callingRun(own: TaskContext): TaskContext {
+function runOfView(own: TaskContext): TaskContext {
   const current = findCurrentTask() ?? own;
-  const scopeOfRun = ({ app, request }: TaskContext): unknown => scopeOf(headerConfigOf(app), request.headers);
-  if (current === own || isLate(own) || isDeepStrictEqual(scopeOfRun(own), scopeOfRun(current))) return current;
+  if (current === own || (isLate(current) && !isLate(own))) return own;
+  if (isDeepStrictEqual(scopeOfRun(own), scopeOfRun(current)))
+    return isLate(own) || sharingRuns.has(own) ? current : own;
   throw new IllegalStateError(
-    `task "${own.name}": a run has stored an object for all runs in a field, so its this ${NO_TENANT}. ` +
-      'Create the object in the constructor, and use currentTask() in its callbacks',
+    `task "${own.name}": this was read in the async context of another run, and ${NO_TENANT}. ` +
+      'For a shared queue, write const { task } = this before the queued function. In a callback that all runs share, use currentTask()',
   );
+}
+
+function scopeOfRun({ app, request }: TaskContext): unknown {
+  return scopeOf(headerConfigOf(app), request.headers);
 }
 
 /** JavaScript lets no proxy reach a private member. */

@@ -133,14 +133,15 @@ function sharedQueue() {
     });
 }
 
-test("behind a shared queue, a middleware's next() and a class's request keep their tenant", async () => {
+test("behind a shared queue, a middleware's next() and a class's task keep their tenant", async () => {
   const { app, step, as, start } = await shop();
   const [around, inside] = [sharedQueue(), sharedQueue()];
   const sends = async (): Promise<string[]> => [tenant(), (await step.delay('x')).id];
   const queued = app.task('queued', { middleware: (_task, next) => around(next) }, sends);
   class Own extends TaskHandler {
     run(): Promise<unknown> {
-      return inside(() => this.request.headers['Tenant']);
+      const { task } = this;
+      return inside(() => task.request.headers['Tenant']);
     }
   }
   const own = app.task('own', Own);
@@ -152,6 +153,45 @@ test("behind a shared queue, a middleware's next() and a class's request keep th
       expect(await (await as(name, () => own.delay())).get(WAIT)).toBe(name);
     }),
   );
+});
+
+test.each([
+  ['its own without tenants', [], ['a', 'b', 'c']],
+  ["refused in the context of another tenant's run", ['Tenant'], ['IllegalStateError', 'IllegalStateError', 'c']],
+])("behind a shared queue, a class's request is %s", async (_behavior, celeriacScopeHeaders, expected) => {
+  const { app, start } = await shop({ celeriacScopeHeaders });
+  const queue = sharedQueue();
+  let queued = 0;
+  class Own extends TaskHandler {
+    run(): Promise<unknown> {
+      queued += 1;
+      return queue(async () => this.request.headers['Tenant']).catch((error: Error) => error.name);
+    }
+  }
+  const own = app.task('own', Own);
+  await start();
+  const results = [];
+  for (const name of tenants) {
+    results.push(await own.applyAsync({ headers: { Tenant: name } }));
+    await until('the run has queued its function', () => queued === results.length);
+  }
+  expect(await Promise.all(results.map((result) => result.get(WAIT)))).toEqual(expected);
+});
+
+test("a callback that an ended run has stored is refused in another tenant's run", async () => {
+  const { app, as, start } = await shop();
+  const clients = new Map<string, () => unknown>();
+  class Lazy extends TaskHandler {
+    run(): unknown {
+      if (!clients.has('api')) clients.set('api', () => this.request.headers['Tenant']);
+      return clients.get('api')?.();
+    }
+  }
+  const lazy = app.task('lazy', Lazy);
+  await start();
+  const call = async (name: string): Promise<unknown> => (await as(name, () => lazy.delay())).get(WAIT);
+  expect([await call('a'), await call('a')]).toEqual(['a', 'a']);
+  await expect(call('b')).rejects.toThrow('this was read in the async context of another run');
 });
 
 test.each<[string, () => new () => TaskHandler, RegExp]>([
