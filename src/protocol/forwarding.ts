@@ -6,7 +6,7 @@
  */
 import { constants } from 'node:buffer';
 import { isPlainObject, listOf } from '../util/values/objects.ts';
-import { readBody, type Envelope, type ReadBodyOptions } from './envelope.ts';
+import { bodyBytes, readBody, type Envelope, type ReadBodyOptions } from './envelope.ts';
 import { mayHaveTypedValue, loads } from './serializers/json.ts';
 import { findCustomSerializer } from './serializers/own-serializers.ts';
 import { JSON_TYPE } from './serializers/serializers.ts';
@@ -164,13 +164,34 @@ function partsOf(body: unknown): BodyParts {
   return { args: embed['args'], kwargs: embed['kwargs'], embed };
 }
 
+export type OwnArguments = Pick<TaskBody, 'args' | 'kwargs'>;
+
+const AGAIN = { accept: new Set([JSON_TYPE]), maxBytes: constants.MAX_STRING_LENGTH };
+
 /**
- * Decodes a message again for the verbatim form of the task's own arguments, which only retries, reruns and Python's
+ * Decodes a message again for the verbatim form of the task's own arguments, which only retries, reruns, jobs and Python's
  * locks need. Returns null if the message is not JSON. The message must have been decoded successfully before.
  */
-export async function verbatimArguments(envelope: Envelope): Promise<Pick<TaskBody, 'args' | 'kwargs'> | null> {
-  if (envelope.contentType !== JSON_TYPE || findCustomSerializer(JSON_TYPE) !== undefined) return null;
-  const options = { accept: new Set([JSON_TYPE]), maxBytes: constants.MAX_STRING_LENGTH };
-  const { args, kwargs } = partsOf(await readBody(envelope, options, loadsVerbatim));
+export async function verbatimArguments(envelope: Envelope): Promise<OwnArguments | null> {
+  return isJson(envelope) ? ownArguments(await readBody(envelope, AGAIN, loadsVerbatim)) : null;
+}
+
+/** Like `verbatimArguments`, but returns null if the plain form is the same, and for a compressed message, which may need an await. */
+export function differingArguments(envelope: Envelope): OwnArguments | null {
+  if (!isJson(envelope) || envelope.headers['compression']) return null;
+  return differingIn(bodyBytes(envelope).toString());
+}
+
+/** Returns the verbatim arguments in the text of a call (`loadsCall`), or null if the plain form is the same. */
+export function differingIn(text: string): OwnArguments | null {
+  return mayDiffer(text) ? ownArguments(loadsVerbatim(text)) : null;
+}
+
+function isJson({ contentType }: Envelope): boolean {
+  return contentType === JSON_TYPE && findCustomSerializer(JSON_TYPE) === undefined;
+}
+
+function ownArguments(body: unknown): OwnArguments {
+  const { args, kwargs } = partsOf(body);
   return { args: (args ?? []) as TaskBody['args'], kwargs: fieldsOf(kwargs ?? {}) as TaskBody['kwargs'] };
 }

@@ -28,9 +28,9 @@ export async function completeWithOutcome(
   ports: AlreadyDonePorts,
 ): Promise<void> {
   const { store, logger, signal } = ports;
-  const { id, name, headers, body } = request;
+  const { id, name } = request;
   const status = STATUS_OF_STATE.get(outcome.status) ?? 'completed';
-  const message = recordOf(headers, body, request.deliveryInfo);
+  const message = recordOf(request);
   await untilWritten(() => store.storeMessage(id, message), signal);
   await mirrorOutcome(request, outcome, { ...ports, ids: [...continues, id] });
   await untilWritten(() => store.transitions.setStatus(id, message, status), signal);

@@ -6,6 +6,7 @@ import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/forma
 import { Celeriac, chain, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { JobFinalizer } from '../../../../src/manager/endings.ts';
 import { messageOf } from '../../../../src/manager/sending.ts';
+import { WholeFloat } from '../../../../src/protocol/values/python-number.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { shelve } from '../../../support/job-writes.ts';
@@ -282,6 +283,18 @@ describe("a job's pythonLock", () => {
     expect(await isLocked()).toBe(true);
     return worker;
   }
+
+  test.each(['resumeJob', 'restartJob'] as const)('is released after %s if its key is a whole float', async (verb) => {
+    const lock = 'qo_import_file-7.0';
+    await work(async (task) => (task.request.id === ID ? pauseItself(task) : task.request.args));
+    await command('SET', lock, '1');
+    await manager.app.sendTask('import', { taskId: ID, args: [new WholeFloat(7)] });
+    await isShelved();
+    const id = await manager[verb](ID);
+    expect(await manager.app.asyncResult(id).get({ timeout: 30 })).toEqual([7]);
+    expect(await command('HGET', keys.record(id), 'message')).toContain('"args": [7.0]');
+    await until('the release', async () => (await command('EXISTS', lock)) === 0);
+  });
 
   test('is released by the cancel of the paused job, without a worker, and only once', async () => {
     await (await paused()).stop();

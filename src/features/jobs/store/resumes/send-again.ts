@@ -8,7 +8,7 @@ import { buildTaskMessage } from '../../../../protocol/task-publish.ts';
 import { Tuple } from '../../../../protocol/values/python-repr.ts';
 import { saferepr } from '../../../../protocol/values/saferepr.ts';
 import type { TaskDefinition } from '../../../../tasks/task.ts';
-import type { MessageRecord } from '../format/record.ts';
+import { sentArguments, type MessageRecord } from '../format/record.ts';
 
 /**
  * Returns the send options of a task that is registered in this app, as a direct call would apply them. Celery:
@@ -55,12 +55,12 @@ export async function sendAgain(
       : message.exchange === ''
         ? { queue: message.routingKey }
         : { exchange: message.exchange, routingKey: message.routingKey };
+  const sent = sentArguments(message);
   const built = buildTaskMessage({
     id,
     task: message.task,
-    args: message.args,
-    kwargs: message.kwargs,
-    ...shownArguments(config, message),
+    ...sent,
+    ...shownArguments(config, { ...message, ...sent }),
     headers: message.headers,
     eta,
     expires,
