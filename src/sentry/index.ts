@@ -6,6 +6,7 @@ import { registeredInstruments } from '../tasks/tracing/instrument.ts';
 import { findSentry } from '../tasks/tracing/sentry-sdk.ts';
 import { DeferredInstrument } from './deferred.ts';
 import { SentryInstrument, TRACE, type CeleryIntegrationOptions } from './instrument.ts';
+import { maskedEvent, maskSpan } from './masking.ts';
 
 export type { CeleryIntegrationOptions };
 
@@ -15,13 +16,16 @@ const SETUP_CHECK = 'sentry-setup-check';
 /** An integration for `Sentry.init({ integrations: [celeryIntegration()] })`. It applies to all apps of the process. */
 export function celeryIntegration(options: CeleryIntegrationOptions = {}): { name: string; setup(): void } {
   registeredInstruments.set(SETUP_CHECK, new DeferredInstrument(SETUP_CHECK, warnIfNotSetUp));
-  return {
+  const integration = {
     name: 'Celery',
+    processEvent: maskedEvent,
+    processSpan: maskSpan,
     setup: () => {
       registeredInstruments.delete(SETUP_CHECK);
       registeredInstruments.set(TRACE, new DeferredInstrument(TRACE, () => createInstrument(options)));
     },
   };
+  return integration;
 }
 
 /** Warns if Sentry has not set up the integration, unless the app has turned Sentry off, for example by giving no DSN. */

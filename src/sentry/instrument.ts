@@ -2,7 +2,6 @@
  * Reports the scopes, spans and errors of tasks to Sentry. Headers, tags and span attributes use the same names as
  * Python's SDK, so that tasks in both languages look the same. Counterpart: sentry_sdk/integrations/celery, 3.1.0.
  */
-import type { Breadcrumb, Event } from '@sentry/node';
 import type { Config } from '../config/config.ts';
 import { forwarded } from '../protocol/forwarding.ts';
 import { Tuple } from '../protocol/values/python-repr.ts';
@@ -16,6 +15,7 @@ import { partsOf, type TaskContext } from '../tasks/context/context.ts';
 import type { DueEntry, Headers, Instrument, RunEnd, Settled } from '../tasks/tracing/instrument.ts';
 import type { SentrySdk } from '../tasks/tracing/sentry-sdk.ts';
 import { markAsDistinct, unreported } from './duplicates.ts';
+import { maskedEvent } from './masking.ts';
 import { Monitors, type MonitorOptions } from './monitors.ts';
 
 /** Options of `celeryIntegration()`. They correspond to those of `CeleryIntegration` in Python. */
@@ -138,6 +138,7 @@ export class SentryInstrument implements Instrument {
       const { id, isEager } = task.request;
       if (!isEager) scope.clearBreadcrumbs();
       markAsDistinct(scope);
+      // Unlike the integration's own processor, this one runs after those of all other integrations.
       scope.addEventProcessor(maskedEvent);
       scope.setTransactionName(task.name);
       scope.setTag('celery_task_id', id);
@@ -182,14 +183,6 @@ export class SentryInstrument implements Instrument {
       captureContext: GROUPED_BY_TASK.has(excType) ? { fingerprint: ['celery', excType, task.name] } : {},
     });
   }
-}
-
-/** Masks the parts that do not pass `#capture`: a run's console lines and requests, and what its code captures itself. */
-function maskedEvent(event: Event): Event {
-  for (const thrown of event.exception?.values ?? []) thrown.value &&= withoutCredentials(thrown.value);
-  event.message &&= withoutCredentials(event.message);
-  if (event.breadcrumbs) event.breadcrumbs = withoutCredentials(event.breadcrumbs) as Breadcrumb[];
-  return event;
 }
 
 function attributesOf({ request }: TaskContext): Record<string, string | number> {

@@ -109,3 +109,31 @@ test("a run's breadcrumbs, and the events that its code captures, have no creden
   ]);
   expect(login.password).toBe('hunter2');
 });
+
+test.each(['stream', 'static'] as const)(
+  'spans (%s), extra data, contexts and events outside a run have no credentials',
+  async (traceLifecycle) => {
+    const envelopes: unknown[] = [];
+    Sentry.init({
+      dsn: 'http://key@127.0.0.1/1',
+      transport: () => ({ send: async (envelope) => (envelopes.push(envelope), {}), flush: async () => true }),
+      tracesSampleRate: 1,
+      traceLifecycle,
+      defaultIntegrations: false,
+      enableRuntimeChannelInjection: false,
+      integrations: [celeryIntegration()],
+    });
+    const sync = new Celeriac('shop').task('sync', () => {
+      const attributes = { 'url.full': 'https://crm/?access_token=hunter2', 'gen_ai.usage.input_tokens': 4711 };
+      Sentry.startSpan({ name: 'connect postgres://ann:hunter2@db/shop', attributes }, () => undefined);
+      Sentry.captureMessage('slow', { extra: { password: 'hunter2' }, contexts: { crm: { apiKey: 'hunter2' } } });
+    });
+    await sync.apply();
+    Sentry.captureMessage('outside: password=hunter2');
+    await Sentry.close();
+    const sent = JSON.stringify(envelopes);
+    expect(sent).not.toContain('hunter2');
+    for (const kept of ['crm/?access_token=********', '4711', '"apiKey":"********"', 'outside: password=********'])
+      expect(sent).toContain(kept);
+  },
+);
