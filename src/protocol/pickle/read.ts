@@ -65,6 +65,14 @@ export function loadStoredPickle(data: Uint8Array, state?: string): unknown {
   });
 }
 
+/** Like `loadPickle`, for a task's `(args, kwargs, embed)`. It leaves the arguments empty, so their classes do not matter. */
+export function loadPickledEmbed(data: Uint8Array): unknown {
+  const budget = new Budget(data.length);
+  const { root, shared } = parsePickle(toBuffer(data), budget);
+  const reader = new Reader(budget, shared, { exception: undefined, isStored: false, isLenient: false });
+  return [[], {}, Array.isArray(root) ? reader.read(root[2] ?? null, 2, false) : null];
+}
+
 interface Mode {
   /** The node that holds a task's exception. */
   readonly exception: Node | undefined;

@@ -16,9 +16,11 @@ import {
   keepClassNames,
 } from '../../errors.ts';
 import { JSON_ONLY, sentences, type Logger } from '../../log.ts';
-import type { Envelope } from '../../protocol/envelope.ts';
+import { decompress } from '../../protocol/compression/compression.ts';
+import { bodyBytes, type Envelope } from '../../protocol/envelope.ts';
+import { loadPickledEmbed } from '../../protocol/pickle/read.ts';
 import { scanElements, skipSpace } from '../../protocol/serializers/json-scan.ts';
-import { isAccepted } from '../../protocol/serializers/serializers.ts';
+import { isAccepted, JSON_TYPE, PICKLE_TYPE } from '../../protocol/serializers/serializers.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
 import {
@@ -107,12 +109,16 @@ export class Receiver {
     return liftProtocol1(envelope, body);
   }
 
-  /** Reads only the callbacks, chain and chord. Only JSON can be skipped without being decoded. */
+  /** Reads only the callbacks, chain and chord. Only in JSON and pickle can the arguments be skipped. */
   async readWithoutArguments(envelope: Envelope): Promise<TaskBody | null> {
-    if (envelope.contentType !== 'application/json') return null;
     const { accept, maxBodyBytes: maxBytes } = this.#options;
+    const { contentType, headers } = envelope;
     try {
-      return readTaskBody(await readTaskPayload(envelope, { accept, maxBytes, rewrite: withoutArguments }));
+      if (contentType === JSON_TYPE)
+        return readTaskBody(await readTaskPayload(envelope, { accept, maxBytes, rewrite: withoutArguments }));
+      if (contentType !== PICKLE_TYPE || !isAccepted(contentType, accept)) return null;
+      const [bytes, compression] = [bodyBytes(envelope), textOrNull(headers['compression'])];
+      return readTaskBody(loadPickledEmbed(compression ? await decompress(bytes, compression, maxBytes) : bytes));
     } catch {
       return null;
     }

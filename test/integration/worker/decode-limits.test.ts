@@ -90,6 +90,19 @@ test('a task with an unknown type fails its chain', async () => {
   await until('a dead letter', async () => (await client.deadLetters.discard('all')).length > 0);
 });
 
+test('a task with a pickled class fails its chain', async () => {
+  // Python: pickle.dumps(((Order(),), {}, {'chain': [{'task': 'early', 'options': {'task_id': 'after pickle'}}]}), 2)
+  const content =
+    'gAJjX19tYWluX18KT3JkZXIKcQApgXEBhXECfXEDfXEEWAUAAABjaGFpbnEFXXEGfXEHKFgEAAAAdGFza3EIWAUAAABlYXJseXEJWAcAAABvcHRpb25zcQp9cQtYBwAAAHRhc2tfaWRxDFgMAAAAYWZ0ZXIgcGlja2xlcQ1zdWFzh3EOLg==';
+  await push({
+    body: content,
+    contentType: 'application/x-python-serialize',
+    headers: { task: 'early', id: 'pickle' },
+  });
+  await until('a dead letter', async () => (await client.deadLetters.discard('all')).length > 0);
+  await expect(client.asyncResult('after pickle').get({ timeout: 5 })).rejects.toThrow('the class "__main__.Order"');
+});
+
 test('small rows count as little as they take', () => {
   const reserve = jest.spyOn(DecodeMemory.prototype, 'reserve');
   parsableJson(Buffer.from(JSON.stringify(Array.from({ length: 20_000 }, () => ({ id: 1, ok: true })))));
