@@ -52,12 +52,12 @@ export function followersOf(
     depth: number,
   ): Position {
     for (const callback of listOf(callbacks)) add(callback, from, depth);
-    const end = addInTurn(listOf(chain).toReversed(), from, depth);
+    const end = addInOrder(listOf(chain).toReversed(), from, depth);
     add(chord, { after: end.after, bodyOf: group }, depth);
     return end;
   }
 
-  function addInTurn(signatures: readonly unknown[], from: Position, depth: number): Position {
+  function addInOrder(signatures: readonly unknown[], from: Position, depth: number): Position {
     return signatures.reduce<Position>((position, signature) => add(signature, position, depth), from);
   }
 
@@ -68,7 +68,7 @@ export function followersOf(
       fieldsOf(signature['options']),
       signature['subtask_type'],
     ];
-    if (type === 'chain') return addInTurn(listOf(kwargs['tasks']), from, depth + 1);
+    if (type === 'chain') return addInOrder(listOf(kwargs['tasks']), from, depth + 1);
     if (type === 'group' || type === 'chord') {
       const first = found.length;
       const members = listOf(kwargs[type === 'group' ? 'tasks' : 'header']);

@@ -1,4 +1,4 @@
-/** Pauses the job of a test once at each place, and resumes it as a job manager would: under a new id, with a copy of its progress. */
+/** Pauses the job of a test once at each point, and resumes it as a job manager would: under a new id, with a copy of its progress. */
 import { randomUUID } from 'node:crypto';
 import type { MemoryKeyValue } from '../backend/key-value.ts';
 import { ANY_CALL } from '../backend/progress.ts';
@@ -16,7 +16,7 @@ const MAX_INTERRUPTIONS = 2000;
 
 export class Interruptions {
   readonly #values: MemoryKeyValue;
-  readonly #places = new Set<string>();
+  readonly #points = new Set<string>();
   /** The id of the running job, or undefined while none may be paused. */
   #id: string | undefined;
   /** The checkpoint data with which the run began, as JSON. */
@@ -29,7 +29,7 @@ export class Interruptions {
   }
 
   get count(): number {
-    return this.#places.size;
+    return this.#points.size;
   }
 
   /** True if the last run was asked to pause. */
@@ -45,10 +45,10 @@ export class Interruptions {
   }
 
   /** Implements `TaskRuntime.pausesAt`. */
-  pausesAt(place = this.#nextPausePoint()): boolean {
-    if (this.#id === undefined || place === undefined || this.#places.has(place)) return false;
+  pausesAt(point = this.#nextPausePoint()): boolean {
+    if (this.#id === undefined || point === undefined || this.#points.has(point)) return false;
     if (this.isRequested) return true;
-    this.#places.add((this.#pausedAt = place));
+    this.#points.add((this.#pausedAt = point));
     void this.#values.set(keys.pause(this.#id), '1', keys.settings.checkpointSeconds);
     return true;
   }

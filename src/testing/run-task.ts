@@ -151,7 +151,7 @@ export async function runTask<Args extends readonly unknown[], Result>(
   const interruptions = new Interruptions(recorded.values);
   const runtime: TaskRuntime = {
     ...recorded.runtime,
-    ...(options.interrupt === true && { pausesAt: (place) => interruptions.pausesAt(place) }),
+    ...(options.interrupt === true && { pausesAt: (point) => interruptions.pausesAt(point) }),
   };
   let request = createRequest({
     hostname: 'celery@test',

@@ -139,7 +139,7 @@ export class QueuedRevokes {
   }
 
   /** Returns true if a later task was revoked after its canvas was sent. The promise never rejects. */
-  hasStep(id: string, decode: () => Envelope, canvasAtMs: number): false | Promise<boolean> {
+  hasLaterTask(id: string, decode: () => Envelope, canvasAtMs: number): false | Promise<boolean> {
     // Each revoke that could apply is still in force, so the worker has it in memory.
     if (Date.now() - canvasAtMs < this.#marginMs) return false;
     const { redis, settings, logger } = this.#options;

@@ -8,7 +8,7 @@ import type { Blocker, Facts, WaitsFor } from './task-location.ts';
 type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
 
 /** Only the message of the earlier step names such a task, and a Python worker acknowledges it early by default. */
-const UNSEEN_STEP =
+const UNSEEN_MEMBER =
   'a later step of a chain or chord whose earlier step runs on a Python worker without acks_late (see celeriac inspect active)';
 
 const MOVED_TASK =
@@ -75,14 +75,14 @@ export function advice(facts: Facts): string | null {
     return `See the error: celeriac tasks show ${taskId}. If a rerun was interrupted, repeat it: celeriac tasks rerun ${taskId}`;
   if (place === 'ended' && taskState === FAILURE)
     return `See the error: celeriac ${state === FAILURE ? 'result' : 'tasks show'} ${taskId}`;
-  if (place === 'ended' && taskState === 'IGNORED') return `If it replaced itself, it may now be ${UNSEEN_STEP}`;
+  if (place === 'ended' && taskState === 'IGNORED') return `If it replaced itself, it may now be ${UNSEEN_MEMBER}`;
   if (place !== 'unknown' || facts.reason === 'purged') return null;
   if (gaveUp.length > 0) return 'Search further with a higher --max-messages';
   if (taskState === 'LOST')
     return `The task is lost: send it again (celeriac tasks rerun ${taskId}) or give it up (celeriac queues revoke ${taskId}). Either fails a chord that waits for it. With acks_late, a task survives the death of its worker`;
   if (taskState !== null)
-    return `How it ended is not known. If it replaced itself, it may now be ${UNSEEN_STEP}. Check whether it did its work before you send it again`;
-  return `Check the id and the URL of Redis. The task may be ${UNSEEN_STEP}. It may also be purged or lost, or its result may be ignored or expired`;
+    return `How it ended is not known. If it replaced itself, it may now be ${UNSEEN_MEMBER}. Check whether it did its work before you send it again`;
+  return `Check the id and the URL of Redis. The task may be ${UNSEEN_MEMBER}. It may also be purged or lost, or its result may be ignored or expired`;
 }
 
 /** A task that has not been sent, with the task that holds it up. */
@@ -162,7 +162,7 @@ function chordAdvice({ size, ended, missing: [part] }: Of<'chord'>): string {
   );
 }
 
-export function whyAdvice(taskId: string): string {
+function whyAdvice(taskId: string): string {
   return `Look at that task: celeriac why ${taskId}`;
 }
 

@@ -10,7 +10,7 @@ import type { Surveyed } from './survey.ts';
 
 const TASKS_PER_SECOND = 100;
 /** A process that checks only once, such as a command, covers this many. */
-const MAX_TASKS_PER_TURN = 5000;
+const MAX_TASKS_PER_CHECK = 5000;
 
 export class SuspendedTasks {
   readonly #ports: OperationsPorts;
@@ -21,8 +21,8 @@ export class SuspendedTasks {
   readonly #tasks = new Map<string, TaskRecord>();
   /** The ids of those that may no longer wait. */
   readonly #doubtful = new Set<string>();
-  #turn = this.#tasks.keys();
-  #lastTurnAt = -Infinity;
+  #cursor = this.#tasks.keys();
+  #lastCheckAt = -Infinity;
 
   constructor(ports: OperationsPorts, reportedField: (id: string) => string | undefined) {
     this.#ports = ports;
@@ -70,13 +70,13 @@ export class SuspendedTasks {
   }
 
   #nextIds(): string[] {
-    const allowed = ((performance.now() - this.#lastTurnAt) * TASKS_PER_SECOND) / 1000;
-    const count = Math.min(allowed, MAX_TASKS_PER_TURN, this.#tasks.size);
-    this.#lastTurnAt = performance.now();
+    const allowed = ((performance.now() - this.#lastCheckAt) * TASKS_PER_SECOND) / 1000;
+    const count = Math.min(allowed, MAX_TASKS_PER_CHECK, this.#tasks.size);
+    this.#lastCheckAt = performance.now();
     const ids: string[] = [];
     while (ids.length < count) {
-      const { value: id } = this.#turn.next();
-      if (id === undefined) this.#turn = this.#tasks.keys();
+      const { value: id } = this.#cursor.next();
+      if (id === undefined) this.#cursor = this.#tasks.keys();
       else ids.push(id);
     }
     return ids;

@@ -10,6 +10,7 @@ import { HistoryKeys } from '../../features/history/keys.ts';
 import { maskedText } from '../../util/values/masked-text.ts';
 import { FAILURE, PENDING, REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { pause } from '../../util/async/sleep.ts';
+import { continueJobAdvice } from '../state/advice.ts';
 import { collectEvidence, isTaken, isWaiting, type Evidence } from '../state/evidence.ts';
 import { explain } from '../state/explain.ts';
 import { Fleet } from '../base/fleet.ts';
@@ -17,16 +18,16 @@ import { timeIn } from '../base/message-times.ts';
 import type { Run } from '../state/liveness.ts';
 import { ABSENT_STATES, type Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
+import { savedWork } from '../state/saved-work.ts';
 import { CONFIRM_AFTER_MS, MAX_MESSAGES } from '../state/survey.ts';
 import { withAwaitedSteps } from './awaited-steps.ts';
 import { hasEndedWait, resumeHold, versionHold, type JobHold } from './held-job.ts';
-import { jobAdvice } from './job-advice.ts';
 import { failedBefore } from '../workflow/inherited-failure.ts';
 import { predecessorsOf } from '../workflow/predecessors.ts';
 import { QueueConsumers } from './queue-consumers.ts';
 import { stallAdvice } from './stall-advice.ts';
 import { schedulerOf } from '../base/worker-reports.ts';
-import type { StoredState } from '../state/stored-state.ts';
+import { storedState, type StoredState } from '../state/stored-state.ts';
 import { deriveState, type Verdict } from '../state/derive.ts';
 import type { Facts, WaitsFor, Whereabouts, WhyOptions } from '../state/task-location.ts';
 import { slotOrToken, waitReason } from './wait-reason.ts';
@@ -295,4 +296,17 @@ async function discardReason(
 ): Promise<Facts['willBeDiscarded']> {
   if (isRevoked || message?.envelope.headers['expires'] === LONG_EXPIRED) return 'revoked';
   return message !== undefined && (await hasExpired(ports, message)) ? 'expired' : null;
+}
+
+/**
+ * Replaces the advice to rerun a task if it is a job, for which a rerun is refused. Returns null unless the job was lost,
+ * or has failed without a stored result.
+ */
+async function jobAdvice(ports: OperationsPorts, facts: Facts): Promise<string | null> {
+  const { taskId, place, taskState, state, resumedAs, restartedAs } = facts;
+  const isLost = place === 'unknown' && taskState === 'LOST';
+  const hasNoResult = place === 'ended' && taskState === FAILURE && state !== FAILURE;
+  const hasSuccessor = resumedAs !== null || restartedAs !== undefined;
+  if (!(isLost || hasNoResult) || hasSuccessor || !(await storedState(ports, taskId)).isJob) return null;
+  return continueJobAdvice(taskId, { isLost, hasSavedWork: (await savedWork(ports, taskId)) !== null });
 }

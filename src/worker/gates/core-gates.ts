@@ -38,7 +38,7 @@ export class CoreGates {
     return LATER;
   }
 
-  /** Marks a step as revoked if its canvas was sent before an expired revoke, and passes the time of the canvas on. */
+  /** Marks a task as revoked if its canvas was sent before an expired revoke, and passes the time of the canvas on. */
   checkCanvas(request: Request): GateResult {
     const { id, headers, delivery, envelope, body } = request;
     const revokes = this.#ports.state.queuedRevokes;
@@ -49,7 +49,7 @@ export class CoreGates {
     const time = revokes.canvasTimeOf(envelope, decode, delivery.queue);
     if (time === undefined) return true;
     request.envelope = { properties: { ...envelope.properties, [CANVAS_AT]: time } };
-    const checking = isLater && revokes.hasStep(id, decode, time);
+    const checking = isLater && revokes.hasLaterTask(id, decode, time);
     if (checking === false) return true;
     return checking.then((isRevoked) => {
       request.isRevoked ||= isRevoked;

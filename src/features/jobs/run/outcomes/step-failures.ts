@@ -8,7 +8,7 @@ import { warnOnce } from '../../../../log/warn-once.ts';
 import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import type { ResolvedTaskOptions } from '../../../../tasks/options/table.ts';
 import type { TaskRequest } from '../../../../tasks/outcome/request.ts';
-import type { Attempt, Place, StepFailure } from '../../store/format/journal-fields.ts';
+import type { Attempt, Rank, StepFailure } from '../../store/format/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
 import { restoreError, storeError, type ErrorClass } from './stored-error.ts';
 import { causesOf, timeoutOf } from './timeouts.ts';
@@ -16,7 +16,7 @@ import { causesOf, timeoutOf } from './timeouts.ts';
 /** The error with which an earlier run has seen this start of a step end. */
 export interface Replay {
   readonly error: unknown;
-  readonly place: Place;
+  readonly rank: Rank;
 }
 
 export class StepFailures {
@@ -58,7 +58,7 @@ export class StepFailures {
         ),
     });
     this.#noteThrown(name, failure, error);
-    return { error, place: failure };
+    return { error, rank: failure };
   }
 
   /** Returns the failures that the starts of a step throw in this run. */
@@ -84,10 +84,10 @@ export class StepFailures {
     return Promise.all(writes);
   }
 
-  save(name: string, error: unknown, place: Place, isTimeout: boolean): Promise<void> {
+  save(name: string, error: unknown, rank: Rank, isTimeout: boolean): Promise<void> {
     const failure: StepFailure = {
       ...attemptOf(this.#task.request),
-      ...place,
+      ...rank,
       timeout: isTimeout ? 'last' : null,
       error: storeError(this.#task, error),
     };

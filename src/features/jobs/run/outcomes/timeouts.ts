@@ -57,5 +57,5 @@ export function lastMoveOf(journal: Journal): number {
     return state === 'failed' && kind === undefined ? (order ?? Infinity) >= journal.lastOrder : state !== 'completed';
   };
   const moves = [...journal.steps.filter(isMove), ...[...journal.notes('failures').values()].flat()];
-  return moves.reduce((last, place) => Math.max(last, startOf(place)), 0);
+  return moves.reduce((last, rank) => Math.max(last, startOf(rank)), 0);
 }

@@ -30,10 +30,10 @@ export class StartGate implements Shutdown {
     return this.#aborted !== undefined;
   }
 
-  /** Returns undefined if the work may begin at once. @param place - the name of a step, or the path of an item */
-  pass(place: string, activity: Activity): Promise<void> | undefined {
+  /** Returns undefined if the work may begin at once. @param point - the name of a step, or the path of an item */
+  pass(point: string, activity: Activity): Promise<void> | undefined {
     if (this.isCold && !isInHook(this.#task)) return this.#hold(activity);
-    return this.#runtime.pausesAt?.(place) === true ? this.#pausePoint() : undefined;
+    return this.#runtime.pausesAt?.(point) === true ? this.#pausePoint() : undefined;
   }
 
   /** Saves the finished items of the running loops. Never rejects. */

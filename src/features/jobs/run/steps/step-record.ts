@@ -10,7 +10,7 @@ import type { Work } from './step-work.ts';
 
 const MAX_ERROR_CHARACTERS = 1000;
 
-export interface StepPlace {
+export interface StepSite {
   readonly name: string;
   readonly work: Work;
   readonly parent: Block;
@@ -28,7 +28,7 @@ export interface StartRecord {
   readonly continues: boolean;
 }
 
-export function startRecord(journal: Journal, { name, work, parent }: StepPlace, hasOpenCall: boolean): StartRecord {
+export function startRecord(journal: Journal, { name, work, parent }: StepSite, hasOpenCall: boolean): StartRecord {
   const earlier = journal.stepOf(name);
   const stored = journal.notes('wait').get(name);
   const open = stored?.kind === work.kind ? stored : undefined;

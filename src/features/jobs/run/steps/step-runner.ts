@@ -16,7 +16,7 @@ import { duplicateError, interrupting, rethrow } from './refusals.ts';
 import type { Forgets } from './run-ending.ts';
 import type { StartGate } from './start-gate.ts';
 import { StepAttempt, type AttemptParts } from './step-attempt.ts';
-import type { StepPlace } from './step-record.ts';
+import type { StepSite } from './step-record.ts';
 
 export interface StepRunnerPorts {
   readonly task: TaskContext;
@@ -24,7 +24,7 @@ export interface StepRunnerPorts {
   readonly pausePoint: () => Promise<void>;
 }
 
-export interface StepStart extends StepPlace {
+export interface StepStart extends StepSite {
   /** True if `parent` only stands in for a block that is unknown. */
   readonly isLost: boolean;
   /** Returns the interruption, or the end of the run, that keeps the step from making an attempt. */
@@ -64,7 +64,7 @@ export class StepRunner {
     const failure = work.kind === 'call' ? children.replay(work) : failures.replay(name);
     const stored = journal.results.get(name);
     if (failure !== undefined || stored !== undefined) {
-      await replays.replay(name, failure?.place ?? journal.placeOf(name), parent.nearest('item')?.path);
+      await replays.replay(name, failure?.rank ?? journal.rankOf(name), parent.nearest('item')?.path);
       failures.noteReplay();
       if (failure === undefined) return stored as string;
       parent.noteFailedStep(name);
@@ -78,7 +78,7 @@ export class StepRunner {
     start.onAttempt();
     // The call may be running, so the function must not do its work again.
     const isCall = work.kind === 'step' && children.isOpen(name);
-    const step: StepPlace = isCall
+    const step: StepSite = isCall
       ? { ...start, work: { kind: 'call', name, signature: undefined, untilMs: null } }
       : start;
     for (;;) {

@@ -11,7 +11,7 @@ import { isInHook, isLate } from '../../../../tasks/context/write-guard.ts';
 import { describeReason, isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
 import type { Activity } from '../tree/activity.ts';
 import { Block, isSoftLimit, type Location } from '../tree/block.ts';
-import type { LoopPlace, LoopStore } from '../lists/item-loop.ts';
+import type { LoopSite, LoopStore } from '../lists/item-loop.ts';
 import { SentResults } from '../lists/sent-results.ts';
 import { OpenWaits } from '../waits/open-waits.ts';
 import { endingOf } from './run-ending.ts';
@@ -57,7 +57,7 @@ export class Steps {
   /** The waits that have failed before the handler awaited them. */
   readonly #unseenFailures = new Map<Activity, unknown>();
   /** The content hashes of the items of each failed list, by its path. */
-  readonly #seen = new Map<string, LoopPlace['seen']>();
+  readonly #seen = new Map<string, LoopSite['seen']>();
   readonly #beganAtMs = Date.now();
   #hasThrown = false;
   #hasWarned = false;
@@ -135,7 +135,7 @@ export class Steps {
     return step;
   }
 
-  loop<Result>(kind: 'list' | 'cursor', run: (place: LoopPlace) => Promise<Result>): Promise<Result> {
+  loop<Result>(kind: 'list' | 'cursor', run: (site: LoopSite) => Promise<Result>): Promise<Result> {
     const stopped = this.#waits.stopIfCutOff();
     if (stopped !== undefined) return stopped;
     const { journal, checkpoint, task } = this.#ports;
@@ -151,7 +151,7 @@ export class Steps {
     if (interruption !== undefined) return rethrow(interruption);
     const activity = outer.open('loop');
     const seen = this.#seen.get(path) ?? new WeakMap();
-    const place: LoopPlace = {
+    const site: LoopSite = {
       seen,
       sent: this.#sent,
       checkpoint: isFirstList ? checkpoint : journal.loop(path),
@@ -180,7 +180,7 @@ export class Steps {
         throw interrupting(parent, secondLoopError(kind));
       if (location.isLost || (beside !== undefined && (await this.#isBesideAnother(path, beside))))
         throw interrupting(parent, lostLoopError(kind));
-      const result = await runAsCurrent(task, () => run(place));
+      const result = await runAsCurrent(task, () => run(site));
       parent.unfinishedLoops.delete(activity);
       return result;
     };
@@ -356,7 +356,7 @@ export class Steps {
   }
 }
 
-/** A step may start again in the same place, after it or a step around it has thrown. */
+/** A step may start again at the same site, after it or a step around it has thrown. */
 function mayStartAgain({ parent, hasThrown }: Start, block: Block): boolean {
   return parent.path === block.path && (hasThrown || (parent !== block && parent.isAbandoned));
 }

@@ -19,7 +19,7 @@ import { headerConfigOf } from '../../../../tasks/context/passed-headers.ts';
 import { Chunker } from '../../../../util/async/chunker.ts';
 import { merged } from '../../../../util/values/objects.ts';
 import { hashOf } from '../../store/format/call.ts';
-import type { ChildCall, Place } from '../../store/format/journal-fields.ts';
+import type { ChildCall, Rank } from '../../store/format/journal-fields.ts';
 import type { Activity } from '../tree/activity.ts';
 import { callOf, ChildSender } from './child-sender.ts';
 import type { Journal } from '../journal/journal.ts';
@@ -112,11 +112,11 @@ export class ChildCalls {
   /** Call this once for each start. Returns undefined unless the call of that start has failed. */
   replay(step: CallStep): Replay | undefined {
     const call = this.#currentCall(step.name);
-    return call?.failure === undefined ? undefined : { error: this.#throwNext(step, call), place: call };
+    return call?.failure === undefined ? undefined : { error: this.#throwNext(step, call), rank: call };
   }
 
   /** Returns the failed calls that this run will throw again. */
-  failedOf(name: string): readonly Place[] {
+  failedOf(name: string): readonly Rank[] {
     return this.#callsOf(name).filter(({ failure }) => failure !== undefined);
   }
 
@@ -126,8 +126,8 @@ export class ChildCalls {
     return last?.isSent === true && last.failure === undefined && !this.#journal.results.has(name);
   }
 
-  /** Sends the call if necessary, and returns its result. @param placeFailure - called once it has failed @throws its error */
-  async run(step: CallStep, untilMs: number | null, activity: Activity, placeFailure: () => Place): Promise<unknown> {
+  /** Sends the call if necessary, and returns its result. @param rankFailure - called once it has failed @throws its error */
+  async run(step: CallStep, untilMs: number | null, activity: Activity, rankFailure: () => Rank): Promise<unknown> {
     const { name, signature } = step;
     const calls = this.#callsOf(name);
     const index = signature === undefined ? calls.length - 1 : (this.#thrown.get(name) ?? 0);
@@ -165,7 +165,7 @@ export class ChildCalls {
         ...attemptOf(this.#task.request),
         ...(isPastDeadline && { isPastDeadline }),
         failure: outcome === undefined ? 'timeout' : failureOf(outcome),
-        ...placeFailure(),
+        ...rankFailure(),
       }),
       this.#journal.saveNote('former', name, { id, keptUntilMs, ...(hash && { hash }), ...(isJoined && { isJoined }) }),
     ]);

@@ -61,7 +61,7 @@ export interface StepNotes {
   /** Set from the first failed attempt of a step with retries until its outcome. `atMs` is when the next is due. */
   readonly retry: { readonly retries: number; readonly atMs: number; readonly after: number };
   /** Set once the record of a step that has run beside others is pushed out. */
-  readonly place: Place & { readonly parent?: string | undefined };
+  readonly rank: Rank & { readonly parent?: string | undefined };
   /** The record of a step that has failed and not finished, once it is pushed out. */
   readonly failed: StepRecord;
   /** Set if the function has returned a result that cannot be stored. It outlasts a retry. */
@@ -89,7 +89,7 @@ export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
   calls: 'celeriac:calls:',
   former: 'celeriac:former:',
   retry: 'celeriac:retry:',
-  place: 'celeriac:place:',
+  rank: 'celeriac:place:',
   failed: 'celeriac:failed:',
   unstored: 'celeriac:unstored:',
   sent: 'celeriac:sent:',
@@ -129,23 +129,23 @@ export interface JobStep {
   readonly parent?: string;
 }
 
-/** Where a step stands among the outcomes of all steps, which are numbered as they end. */
-export interface Place {
+/** A step's rank among the outcomes of all steps, which are numbered as they end. */
+export interface Rank {
   /** The number of its own outcome. */
   readonly order?: number | undefined;
   /** The last number when it started. An outcome leaves it out if no other step ran beside it. */
   readonly after?: number | undefined;
 }
 
-export interface StepRecord extends JobStep, Place {
+export interface StepRecord extends JobStep, Rank {
   /** True for a function whose run was suspended while it waited. The next run continues its attempt. */
   readonly isSuspended?: true;
-  /** The place of the step's first failure. It outlasts further attempts, for ../resumes/handled-steps.ts. */
-  readonly firstFailure?: Place & { readonly isInItem: boolean };
+  /** The rank of the step's first failure. It outlasts further attempts, for ../resumes/handled-steps.ts. */
+  readonly firstFailure?: Rank & { readonly isInItem: boolean };
 }
 
 /** A wait that has begun. Times are in Unix milliseconds. It has its order before its end if its time has decided that (run/outcomes/due-waits.ts). */
-export interface OpenWaitNote extends Place {
+export interface OpenWaitNote extends Rank {
   readonly kind: WaitingStep['kind'];
   readonly sinceMs: number;
   readonly untilMs: number | null;
@@ -166,7 +166,7 @@ export interface Attempt {
   readonly parentId?: string;
 }
 
-export interface StepFailure extends Attempt, Place {
+export interface StepFailure extends Attempt, Rank {
   /** Null unless it is a timeout of `waitFor`: `last` until a step or list has started after it (run/outcomes/timeouts.ts). */
   readonly timeout?: 'last' | 'passed' | null;
   /** The thrown value (run/outcomes/stored-error.ts). */
@@ -174,7 +174,7 @@ export interface StepFailure extends Attempt, Place {
 }
 
 /** A call that a step has made to another task. Its attempt is that of the send, or of the failure. */
-export interface ChildCall extends Attempt, Place {
+export interface ChildCall extends Attempt, Rank {
   readonly id: string;
   /** False until the broker has confirmed the message. */
   readonly isSent: boolean;
@@ -203,12 +203,12 @@ export interface JournalStore {
 }
 
 /** Returns the last order at a step's start. */
-export function startOf({ order = 1, after = order - 1 }: Place): number {
+export function startOf({ order = 1, after = order - 1 }: Rank): number {
   return after;
 }
 
 /** Returns true if the step waits for another task. */
-export function waitsForTask(step: JobStep): step is JobStep & { readonly taskId: string } {
+function waitsForTask(step: JobStep): step is JobStep & { readonly taskId: string } {
   return step.state === 'running' && step.taskId !== undefined;
 }
 
