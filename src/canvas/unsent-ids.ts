@@ -42,15 +42,3 @@ function mentions(value: unknown, taskId: string, depth: number): boolean {
   if ('task_id' in value && idString(value.task_id) === taskId) return true;
   return depth < MAX_SIGNATURE_DEPTH && Object.values(value).some((item) => mentions(item, taskId, depth + 1));
 }
-
-/**
- * Returns the base64 forms of `text` for all three byte alignments. Any base64 body that contains `text` contains one
- * of them, so bodies can be searched without decoding.
- */
-export function base64Forms(text: string): string[] {
-  const bytes = Buffer.from(text);
-  return [0, 1, 2].map((start) => {
-    const rest = bytes.subarray(start);
-    return rest.subarray(0, rest.length - (rest.length % 3)).toString('base64');
-  });
-}

@@ -19,8 +19,6 @@ const DEAD_LETTER_HINT = 'The message is kept as a dead letter: celeriac dead-le
 
 export const logLines = {
   taskReceived: (name: string, id: string) => `Task ${task(name, id)} received`,
-  /** Logged at debug level. */
-  taskAccepted: (name: string, id: string, pid: number) => `Task accepted: ${task(name, id)} pid:${pid}`,
   /** `result` is the Python repr of the return value. */
   taskSucceeded: (name: string, id: string, runtimeSeconds: number, result: string) =>
     `Task ${task(name, id)} succeeded in ${runtimeSeconds}s: ${result}`,

@@ -30,7 +30,7 @@ import { sentAtMs } from '../base/delivery-tag.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { PLACES } from '../places/place-names.ts';
 import { isDeferred, type PlaceSettings } from '../places/place.ts';
-import { literalPartOf, Places } from '../places/places.ts';
+import { base64Forms, literalPartOf, Places } from '../places/places.ts';
 import { MAX_TERMS, queueGroup } from './revoke-search.ts';
 import { isUncheckedFor, logMembersOf, searchNameOf, tagOf, type RevokedSettings } from './revoked-store.ts';
 
@@ -272,7 +272,7 @@ export class QueuedRevokes {
   async #search(unchecked: Unchecked, queues: readonly string[], lock: string): Promise<string[]> {
     const { redis, settings, signal } = this.#options;
     const names = Array.from(unchecked.revokes.keys(), (member) => literalPartOf(searchNameOf(member)));
-    const terms = new Set(names.flatMap((name) => [name, ...inBase64(name)]));
+    const terms = new Set(names.flatMap((name) => [name, ...base64Forms(name)]));
     const onProgress = (): void => {
       signal.throwIfAborted();
       redis.command('PEXPIRE', lock, LOCK_MS).catch(() => undefined);
@@ -308,12 +308,4 @@ export class QueuedRevokes {
 function laterIdsOf({ body }: Envelope): string[] {
   const text = Buffer.from(body, 'base64').toString();
   return Array.from(text.matchAll(/"task_id": ?"([^"\\]+)"/gu), ([, id]) => id as string);
-}
-
-/** Returns three strings, one of which is in the base64 of any data that contains this ASCII text. */
-function inBase64(text: string): string[] {
-  return [0, 1, 2].map((skipped) => {
-    const rest = text.slice(skipped);
-    return Buffer.from(rest.slice(0, rest.length - (rest.length % 3))).toString('base64');
-  });
 }

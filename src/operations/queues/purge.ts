@@ -6,7 +6,7 @@
  * were purged.
  */
 import type { Message } from '../../broker/places/place.ts';
-import { Places } from '../../broker/places/places.ts';
+import { base64Forms, Places } from '../../broker/places/places.ts';
 import { followCancelled } from '../../canvas/follow-ups/cancelled.ts';
 import { InvalidTaskError } from '../../errors.ts';
 import { Flags } from '../../features/history/flags.ts';
@@ -17,7 +17,7 @@ import { CHILD_MARK, isChildId } from '../../protocol/child-ids.ts';
 import { followersOf } from '../../protocol/followers.ts';
 import { CALL_HEADER } from '../../protocol/origin.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
-import { base64Forms, bodyOf } from '../../canvas/unsent-ids.ts';
+import { bodyOf } from '../../canvas/unsent-ids.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { MAX_NODES } from '../workflow/workflow-graph.ts';
 import { endPurgedJobs, hasUnstartedJobs } from './purged-jobs.ts';

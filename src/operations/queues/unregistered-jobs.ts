@@ -3,7 +3,8 @@
  * that instead, so that it can cancel the job like any other.
  */
 import type { Message } from '../../broker/places/place.ts';
-import { base64Forms, bodyOf } from '../../canvas/unsent-ids.ts';
+import { base64Forms } from '../../broker/places/places.ts';
+import { bodyOf } from '../../canvas/unsent-ids.ts';
 import { registerIn } from '../../features/jobs/sent-jobs.ts';
 import type { JobStore } from '../../features/jobs/store/access/store.ts';
 import { isJobMessage, METADATA_HEADER, METADATA_KEYWORD } from '../../protocol/job-message.ts';

@@ -9,7 +9,7 @@
  *   stored messages  the same for a task that is paused or has failed
  */
 import type { Message } from '../../broker/places/place.ts';
-import { literalPartOf, Places } from '../../broker/places/places.ts';
+import { base64Forms, literalPartOf, Places } from '../../broker/places/places.ts';
 import type { SearchOptions } from '../../broker/places/search.ts';
 import { ContentDisallowedError, DecodeError } from '../../errors.ts';
 import { failedPartOf } from '../../protocol/exceptions.ts';
@@ -17,7 +17,7 @@ import { followersOf, type Follower } from '../../protocol/followers.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { Fleet } from '../base/fleet.ts';
-import { base64Forms, bodyOf, relationTo } from '../../canvas/unsent-ids.ts';
+import { bodyOf, relationTo } from '../../canvas/unsent-ids.ts';
 import type { Past } from '../base/past.ts';
 import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
 import { storedStates, type StoredState } from '../state/stored-state.ts';

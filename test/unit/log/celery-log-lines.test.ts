@@ -4,7 +4,6 @@ import { sentences } from '../../../src/log.ts';
 /** The expected lines are those that Celery 5.6.3 prints for these values. */
 test.each([
   [sentences.taskReceived('a.b', 'i'), 'Task a.b[i] received'],
-  [sentences.taskAccepted('a.b', 'i', 7), 'Task accepted: a.b[i] pid:7'],
   [sentences.taskSucceeded('a.b', 'i', 0.25, "'x'"), "Task a.b[i] succeeded in 0.25s: 'x'"],
   [sentences.taskFailed('a.b', 'i', "ValueError('x')"), "Task a.b[i] raised unexpected: ValueError('x')"],
   [sentences.taskFailedExpectedly('a.b', 'i', 'E()'), 'Task a.b[i] raised expected: E()'],
