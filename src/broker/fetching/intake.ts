@@ -10,7 +10,13 @@ import { DecodeError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { unwrapEntry } from '../../protocol/redelivery.ts';
-import { requireParsable, validateEnvelope, type ValidMessage } from '../../protocol/validate-envelope.ts';
+import {
+  envelopeWithoutBody,
+  requireParsable,
+  validateEnvelope,
+  type ValidMessage,
+} from '../../protocol/validate-envelope.ts';
+import { UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { deferred } from '../../util/async/deferred.ts';
 import type { BrokerKeys } from '../base/keys.ts';
@@ -31,6 +37,8 @@ export interface IntakeOptions {
   readonly maxMessageBytes: number;
   /** See `ChannelOptions`. */
   readonly maxParsableBytes?: number;
+  /** See `ChannelOptions`. */
+  readonly refuse?: (delivery: Delivery, error: Error) => Promise<void>;
   /** Set if the worker has tasks whose messages need a position. */
   readonly numbering?: Numbering | undefined;
   readonly revokes?: RevokeFeed;
@@ -195,22 +203,21 @@ export class Intake {
     sent.resolve(true);
   }
 
-  #reject(
-    unacked: Unacked,
-    { field, queue, message }: Fetched,
-    position: number | null,
-    { message: reason }: Error,
-  ): void {
-    const { logger, keys } = this.#options;
+  #reject(unacked: Unacked, { field, queue, message }: Fetched, position: number | null, error: Error): void {
+    const { logger, keys, refuse } = this.#options;
+    const { message: reason } = error;
     logger.critical(
       `Can't decode message of queue "${queue}": ${printable(reason)}. Its ${sizeOf(message)} bytes are kept in ${keys.quarantine}`,
     );
     // Register the invalid message as in flight until it has been moved from `unacked` to the dead letters. Otherwise
     // `reconcile` could find it in Redis, conclude that this process never received it, and process it a second time.
-    const delivery = new Delivery(unacked, field, queue, '');
+    const isTooLarge = error instanceof UnsupportedValueError && Buffer.isBuffer(message);
+    const envelope = isTooLarge ? envelopeWithoutBody(message) : undefined;
+    const delivery = new Delivery(unacked, field, queue, '', envelope);
     this.#setPosition(delivery, position);
     this.inFlight.add(delivery);
-    delivery.deadLetter(reason).catch((error: unknown) => logger.error('Could not store a dead letter', { error }));
+    const ending = (envelope && refuse?.(delivery, error)) ?? delivery.deadLetter(reason);
+    ending.catch((cause: unknown) => logger.error('Could not store a dead letter', { error: cause }));
   }
 }
 

@@ -206,12 +206,12 @@ export class Receiver {
       logger.error(sentences.invalidTask(reason), context);
     else if (error instanceof DecodeError) logger.critical(sentences.decodeError(reason), context);
     else logger.critical(`Receiving a message of queue "${delivery.queue}" failed: ${reason}`, { ...context, error });
-    if (!delivery.isSettled) background.run('quarantining a message', this.#quarantine(delivery, error));
+    if (!delivery.isSettled) background.run('quarantining a message', this.quarantine(delivery, error));
     emitRejected(delivery, error, logger);
   }
 
   /** A task with an unknown type or too much data is still a valid call, whose caller waits for an outcome. */
-  async #quarantine(delivery: Delivery, error: unknown): Promise<void> {
+  async quarantine(delivery: Delivery, error: unknown): Promise<void> {
     try {
       // In protocol 1, the id is inside the content.
       if (error instanceof UnsupportedValueError && isTaskMessage(delivery.decode())) await this.#fail(delivery, error);
@@ -222,6 +222,8 @@ export class Receiver {
 
   #fail(delivery: Delivery, error: UnsupportedValueError): Promise<void> {
     const envelope = delivery.decode();
+    // A message that is too large to parse has passed no check, and an unsigned one must not fail a task by its id.
+    if (!isAccepted(envelope.contentType, this.#options.accept)) return Promise.resolve();
     const { id, task, group, groupIndex, parentId } = readHeaders(envelope);
     const readEmbed = async (): Promise<TaskEmbed | null> => (await this.readWithoutArguments(envelope))?.embed ?? null;
     const identity = { id, task, group, groupIndex, parentId, headers: envelope.headers, readEmbed };

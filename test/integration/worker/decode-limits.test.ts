@@ -2,12 +2,14 @@
 import { join } from 'node:path';
 import { deflateSync } from 'node:zlib';
 import { beforeAll, expect, jest, test } from '@jest/globals';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { Celeriac, chain, JobManager } from '../../../src/index.ts';
 import { encodeEnvelope, type Envelope } from '../../../src/protocol/envelope.ts';
 import { parsableJson } from '../../../src/protocol/serializers/json-limits.ts';
 import { DecodeMemory } from '../../../src/protocol/values/decode-memory.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
+import { releaseTest } from '../../support/release-run.ts';
 import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'small-heap.mjs');
@@ -101,6 +103,19 @@ test('a task with a pickled class fails its chain', async () => {
   });
   await until('a dead letter', async () => (await client.deadLetters.discard('all')).length > 0);
   await expect(client.asyncResult('after pickle').get({ timeout: 5 })).rejects.toThrow('the class "__main__.Order"');
+});
+
+releaseTest.each([
+  ['json', 'FAILURE'],
+  ['x-other', 'PENDING'],
+])('a message in %s that is too large to parse leaves its task %s, and is kept whole', async (type, status) => {
+  const [id, body] = [`huge ${type}`, 'A'.repeat(130e6)];
+  await push({ body, contentType: `application/${type}`, headers: { task: 'early', id } });
+  const { quarantine } = new BrokerKeys();
+  await until('a dead letter', async () => (await client.broker.command('XLEN', quarantine)) === 1);
+  expect(await client.asyncResult(id).state()).toBe(status);
+  expect(await client.broker.command('MEMORY', 'USAGE', quarantine, 'SAMPLES', 0)).toBeGreaterThan(body.length);
+  await client.broker.command('DEL', quarantine);
 });
 
 test('small rows count as little as they take', () => {
