@@ -67,7 +67,7 @@ export abstract class TaskHandler<App = unknown> {
     return this.task.updateState(update);
   }
 
-  /** Stores the PROGRESS state, with `current` of `total` steps completed. */
+  /** Stores the PROGRESS state, with `current` of `total` units of work completed. */
   progress(...progress: Parameters<TaskContext['progress']>): Promise<void> {
     return this.task.progress(...progress);
   }

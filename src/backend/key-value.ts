@@ -85,7 +85,7 @@ export function forwardingKeyValue(
   store: KeyValue,
   around: (operation: () => Promise<unknown>) => Promise<unknown>,
 ): KeyValue {
-  // Its lack of `progress` tells callers that there is no Redis.
+  // A store without `progress` is not wrapped. The wrapper would have that method, and callers would take it for Redis.
   if (store.progress === undefined) return store;
   return keyValueOf((method, args) => around(() => callKeyValue(store, method, args)));
 }

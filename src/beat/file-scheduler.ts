@@ -144,7 +144,8 @@ export class FileScheduler implements Scheduler {
   /** Renews the copies in Redis, which replace the defaults of a missing file. Returns false in an outage. */
   async #sync(): Promise<boolean> {
     const sync = async ({ entry, since }: PlannedEntry): Promise<void> => {
-      // A copy has no changes. From the last run, a beat without the file would find a moved crontab due.
+      // The copy in Redis does not record that a crontab was changed. If it had the real last run, a beat without the
+      // file would find the changed crontab due. So it gets the time of the change.
       const change = this.#changes.get(entry.name);
       const lastRunAt = change?.wasDue === false ? Math.max(since, change.at) : since;
       const copy = await this.#shared.sync({ ...entry, lastRunAt }, !this.#isProvisional);
@@ -167,7 +168,7 @@ export class FileScheduler implements Scheduler {
   /** Returns true if this beat is to send the run. Otherwise another beat has it, or Redis is unavailable. */
   async #claim(planned: PlannedEntry, run: Run, now: number): Promise<boolean> {
     const { entry, since } = planned;
-    // After the clock was set back, the entry's own last run is later than `since` too.
+    // After the clock was set back, this beat's own last run is later than `since` too. It must not count as another beat's.
     const hasRun = ({ lastRunAt, totalRunCount }: EntryRuns): boolean =>
       totalRunCount > 0 && lastRunAt > since && lastRunAt !== entry.lastRunAt;
     const isSending = ({ pending }: StoredEntry): boolean =>

@@ -130,7 +130,7 @@ export class Task<
     if (definition.options.typing && definition.kind === 'function') checkCall(definition, options);
     const { taskAlwaysEager, taskSerializer } = this.#ports.runtime.app.config;
     if (!taskAlwaysEager) {
-      // A task may send its own result, which can also be the value of the first field.
+      // Inside a task, the object may be another task's result that is meant for the first field, so it stays positional.
       const mayBeInput = definition.kind === 'schema' && findCurrentTask() === undefined;
       const given: SendOptions = mayBeInput ? withInputAsKeywords(definition, options) : options;
       return this.#ports.send(definition, given);
@@ -281,7 +281,7 @@ function withCallHint(error: unknown, definition: TaskDefinition, { args, kwargs
   // The binder has added a hint already.
   if (error.message.endsWith(')')) return error;
   const advice = `if it is optional, give it a default, at least "= undefined": TypeScript's "?" is gone at run time`;
-  // Without its name, nothing shows that a parameter which is only passed on is the running task.
+  // If the parameters' names are lost, the first one may be meant as the running task, so `bind` is suggested too.
   const mayLackBind = !definition.options.bind && lostNamesHint(definition) !== '';
   const orBind = mayLackBind ? '. If the first parameter is the running task, set bind: true' : '';
   replaceMessage(error, `${error.message} (${advice}${orBind})`);

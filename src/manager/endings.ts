@@ -40,7 +40,8 @@ export class JobFinalizer {
   async terminate(id: string): Promise<void> {
     const { app, store } = this.#ports;
     await app.control.revoke(id, { terminate: true });
-    // Last, because a run that saw the revoke of its child first would go on. `closeJob` does this too.
+    // The children come last. If the run saw a child's revoke before its own, it could catch that error and go on.
+    // `closeJob` revokes them too.
     await store.revokeChildren(id);
   }
 

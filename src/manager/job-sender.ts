@@ -39,7 +39,7 @@ export class JobSender {
     const createdMs = parseTimestamp(meta.created_at) ?? 0;
     const mark = { name: `${id}:${createdMs}`, number: 1 };
     const { restarted_from: oldId } = meta;
-    // A restart calls its children anew.
+    // A restart calls its children anew, so those of the old job are revoked first.
     const prepared = typeof oldId === 'string' ? this.#store.revokeChildren(oldId) : Promise.resolve();
     const sending = prepared.then(async () => {
       await send(mark);

@@ -275,7 +275,7 @@ export class JobManager {
       await sleep(POLL_INTERVAL_MS);
       stored = await store.readOne(id);
     }
-    // This comes first, so that a call that has failed in between can be repeated.
+    // The history is erased first. If this call fails in between, the job still exists, so the call can be repeated.
     await failureEraser(this.app)(id);
     await forgetJob(store, backend, stored);
   }

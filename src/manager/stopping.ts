@@ -51,7 +51,7 @@ export class Stopping {
       const isSet = await store.actions.requestPause(current, job.taskName ?? '', current.statusWithFlag(true));
       return isSet ? job.jobId : null;
     });
-    // A worker shelves a suspended job only when its message comes back.
+    // A worker completes the pause of a suspended job only when it receives the message, so the job is woken.
     await wakeJob(suspendedMessagesOf(app), (await store.readOne(id)).record?.waiting);
     return getJob(id);
   }
@@ -73,8 +73,8 @@ export class Stopping {
   }
 
   /**
-   * Waits while a run is between its end and its outcome. A cancel is too late then, unless the worker dies, and the job runs
-   * again. If the outcome is overdue, the job is returned as running, because neither is known.
+   * Waits while a run has ended but has not stored its outcome. A cancel is then too late, unless the worker dies and
+   * the job runs again. If the outcome is overdue, neither is known, so the job is returned as running.
    */
   async #inspectSettled(id: string): Promise<Existing> {
     for (const startMs = performance.now(); ;) {
@@ -88,7 +88,8 @@ export class Stopping {
     const { store, reader, finalizer, getJob } = this.#ports;
     const { jobId: id, status } = job;
     if ((await reader.inspect(nextId)).job === null) {
-      // A successor can be named before it exists, and the cancel then keeps it from starting. Otherwise it has expired.
+      // The successor does not exist. It may be named and about to be created, and is then cancelled so that it cannot
+      // start. If the old job has failed and the successor has no progress, it has expired instead.
       const isComing = status !== 'failed' || (await store.hasProgress(nextId));
       if (isComing) await store.cancel(nextId).then(() => store.revokeChildren(nextId));
       if (status !== 'failed') await finalizer.cancelStopped(id);
@@ -102,7 +103,7 @@ export class Stopping {
       const { last } = await lastSuccessor(store, stored);
       return (await reader.inspect(last.id)).job ?? next;
     }
-    // The id ends with its successor, but that may take until a worker has received the successor's message.
+    // The old id would end with its successor, but only once a worker has received that message. So it is cancelled now.
     if (!isCancelled(stored.meta)) await store.cancel(id);
     return getJob(id);
   }
@@ -111,7 +112,8 @@ export class Stopping {
   async #stop({ job, stored }: Existing): Promise<Job> {
     const { finalizer, getJob } = this.#ports;
     const { jobId: id } = job;
-    // A manager that has died in a resume has not sent the successor, which has the old job's chain and chord.
+    // If a manager has died in a resume, the successor was never sent. No worker would notify the chain and chord that
+    // it has inherited, so it is ended here.
     const isUnsent = !job.isSent && job.originalJobId !== null && job.startedAt === null;
     const hasNoMessage = isUnsent || stored.record?.shelvedAt != null || job.state === PAUSED || job.isLostStopping;
     await (hasNoMessage ? finalizer.cancelStopped(id) : finalizer.terminate(id));

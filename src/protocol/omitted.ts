@@ -17,6 +17,6 @@ export function withOmitted(headers: Headers | undefined, positions: readonly nu
 export function restoreOmitted(args: Args, headers: Headers | undefined): Args {
   const positions = headers?.[OMITTED_HEADER];
   if (!Array.isArray(positions)) return args;
-  // A retry in Python keeps the header, even if it passes a value there.
+  // Only null is replaced, because a retry in Python keeps the header even if it passes a value at that position.
   return args.map((value, at) => (value === null && positions.includes(at - args.length) ? undefined : value));
 }

@@ -24,7 +24,7 @@ export class GroupResult<Results extends readonly unknown[] = readonly unknown[]
 {
   /** The group's id, under which `save()` stores it. */
   readonly id: string;
-  /** The result of the previous step in a chain, or null if there is none. */
+  /** The result of the previous task in a chain, or null if there is none. */
   parent: ResultBase | null;
 
   constructor(id: string, results: readonly ResultBase[], ports: ResultPorts, parent: ResultBase | null = null) {

@@ -62,7 +62,7 @@ export interface RevokeOptions {
 export interface ResultBase<Result = unknown> {
   /** The id of the task or group. */
   readonly id: string;
-  /** The result of the previous step in a chain, or null if there is none. */
+  /** The result of the previous task in a chain, or null if there is none. */
   parent: ResultBase | null;
   /** Waits for the task and returns its result. */
   get(options?: GetOptions): Promise<Result>;

@@ -24,7 +24,7 @@ export function withInputAsKeywords<Given extends Call>(
   const [first = '', ...others] = orderedNames(parameters);
   const keys = Object.keys(input).filter((key) => key !== first);
   const isOther = (key: string): boolean => others.includes(key);
-  // Without the first field and with unknown keys, it is rather the value of the first field.
+  // If the object lacks the first field and has unknown keys, it is more likely the value of the first field.
   const isInput = keys.some(isOther) && (first in input || keys.every(isOther));
   return isInput ? { ...call, args: [], kwargs: input } : call;
 }

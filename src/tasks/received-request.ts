@@ -17,7 +17,7 @@ export function receiveRequest(request: TaskRequest): boolean {
     stamps: received(stamps),
     properties: received(properties),
     chord: received(chord),
-    // One by one, because user code may add to or remove from a list.
+    // Each signature is converted by itself, so that it keeps its types if user code adds to its list or removes from it.
     chain: chain?.map(received) ?? null,
     callbacks: callbacks?.map(received) ?? null,
     errbacks: errbacks?.map(received) ?? null,

@@ -125,7 +125,8 @@ export class LostRuns implements WorkerFeature {
       READY_STATES.has(stored.status) &&
       (parseIso8601(stored.dateDone ?? '')?.epochMs ?? 0) >= startedAtMs;
     if (!isOfRun) return state.isRevoked(headers) ? REVOKED_MEANWHILE : LOST;
-    // A revoke stores only the state. So does a manager that fails a lost job, or a worker that dies in `settle`.
+    // A stored state does not prove that the chord, chain and errbacks were notified. A revoke stores only the state,
+    // as does a manager that fails a lost job, or a worker that dies in `settle`. So these runs are settled again.
     if (stored.status === REVOKED) return REVOKED_MEANWHILE;
     return stored.status === FAILURE && storedException(stored.result)?.exc_type === 'WorkerLostError' ? LOST : null;
   }

@@ -73,7 +73,7 @@ export class ShutdownGuard {
       return;
     }
     if (this.#redis.isReady && now - this.#pingedAt < CHECK_INTERVAL_MS) return;
-    // The other connections then need no wait of their own when they are closed.
+    // Mark the other connections as suspect too, so that closing them does not wait for the same outage again.
     if (this.#outage === null) suspectAll();
     const outage = (this.#outage ??= { since: now, reconnectedAt: now });
     if (now - outage.since >= this.#timeoutMs) {

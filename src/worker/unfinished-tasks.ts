@@ -130,7 +130,10 @@ export class UnfinishedTasks {
     });
   }
 
-  /** Ends a run that no worker will repeat. Resolves when its outcome is stored, also one that it had already. */
+  /**
+   * Ends a run that no worker will repeat. Resolves when its outcome is stored. If the run already had an outcome, that
+   * one counts.
+   */
   #giveUp(request: Request): Promise<void> {
     const { dispatcher } = this.#options;
     const { signum, isReplacing } = request;

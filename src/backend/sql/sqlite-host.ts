@@ -145,12 +145,12 @@ export class SqliteHost {
     const { port, flags } = this.#child;
     Atomics.store(flags, HAS_REPLY, 0);
     port.postMessage([name, id, ...args]);
-    // The notification of the previous reply can come late, and wake this wait.
+    // The notification of the previous reply can come late and end this wait, so the flag is checked in a loop.
     while (this.#isRunning() && Atomics.load(flags, HAS_REPLY) === 0) {
       if (Atomics.wait(flags, HAS_REPLY, 0, this.#replyMs) !== 'timed-out') continue;
       this.#stop();
       const seconds = this.#replyMs / 1000;
-      // The statement may only be slow, such as the cleanup of a huge table. Its retry must be able to finish.
+      // The statement may only be slow, such as the cleanup of a huge table. So its retry gets twice the time.
       this.#replyMs *= 2;
       throw new Error(`no reply within ${seconds} s`);
     }

@@ -39,7 +39,7 @@ const DIALECT: Dialect = {
 
 const MAX_PAUSE_MS = 20;
 
-/** A test's fake timers would stop all writes. */
+/** Saved at load time. If a test's fake timers replaced it, all writes would stop. */
 const { setImmediate } = globalThis;
 
 let sharedHost: SqliteHost | undefined;

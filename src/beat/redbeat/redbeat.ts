@@ -176,7 +176,10 @@ export class CoreRedBeat {
   }
 }
 
-/** An entry inherits no scope, because one for all tenants may be saved during the request of a single tenant. */
+/**
+ * Refuses an entry whose headers lack the caller's scope. If it inherited that scope, an entry for all tenants that is
+ * saved during one tenant's request would run for that tenant only.
+ */
 function requireOwnScope(config: ScopeConfig, { name, options }: EntryDefinition): void {
   const own = joinedHeaders(options.headers ?? {});
   const missing = Object.keys(scopeOf(config, currentHeaders()) ?? {}).find((header) => own[header] === undefined);

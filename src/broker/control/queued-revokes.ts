@@ -140,7 +140,8 @@ export class QueuedRevokes {
 
   /** Returns true if a later task was revoked after its canvas was sent. The promise never rejects. */
   hasLaterTask(id: string, decode: () => Envelope, canvasAtMs: number): false | Promise<boolean> {
-    // Each revoke that could apply is still in force, so the worker has it in memory.
+    // If the canvas is this recent, no revoke that applies to it has expired yet. The worker has those in memory, so
+    // Redis need not be asked.
     if (Date.now() - canvasAtMs < this.#marginMs) return false;
     const { redis, settings, logger } = this.#options;
     const applies = (position: string | null): boolean =>

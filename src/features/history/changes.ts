@@ -93,7 +93,7 @@ export function changeOf(event: ReceivedEvent, hidesArguments: boolean, secretNa
   }
   const { traceback, runtime, retries, celeriac_sent_at: sentAt } = event;
   if (typeof traceback === 'string' && traceback !== '') facts.traceback = maskedTraceback(traceback, secretNames);
-  // With a traceback, a task has run, and the error names another one.
+  // If there is a traceback, this task has run, and the error is about another task that it has called.
   const unregistered = state === 'FAILURE' && !traceback ? NOT_REGISTERED.exec(facts.exception ?? '')?.[1] : undefined;
   if (unregistered !== undefined) facts.name ??= unregistered;
   // Use the whole traceback, because the part that is kept may have only the frames of libraries.

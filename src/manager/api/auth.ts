@@ -176,11 +176,13 @@ function remoteKeySet(url: URL, logger: Logger): JWTVerifyGetKey {
   return async (header, input) => {
     try {
       const key = await keySet(header, input);
-      // A cached key is no sign of a recovery. The cooldown begins with a successful fetch.
+      // A key from the cache does not show that the server is back. `coolingDown` does, because only a successful fetch
+      // sets it.
       if (keySet.coolingDown) outage.recovered((seconds) => `${name} is available again after ${seconds} s`);
       return key;
     } catch (error) {
-      // `fetch` has its reason in the cause, which has only a code if several addresses have refused. It may quote the URL.
+      // `fetch` puts the reason into `cause`, which has a code but no message if several addresses have refused. The
+      // reason may quote the URL.
       const cause = ((error as Error).cause ?? error) as NodeJS.ErrnoException;
       const reason = (errorMessage(cause) || String(cause.code)).replaceAll(url.href, shownUrl);
       if (isJwksUnavailable(error)) outage.failed(reason, `${name} cannot be fetched, so tokens get 503: ${reason}`);

@@ -47,7 +47,8 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
     const followUps = await ports.followUps();
     if (!followUps.backend.isEnabled) return;
     await followCancelled({ id, groupId, groupIndex, headers: envelope.headers, ...embed }, exception, followUps);
-    // Only the deleted message has linked the rest of the chain to this task.
+    // Only the deleted message linked the rest of the chain to this task. The flags keep that link, so that `why` can
+    // name the cause.
     const rest = followersOf(id, groupId, { chain: embed.chain }, MAX_NODES);
     const flags = new Flags(redis, new HistoryKeys(settings.keys));
     await Promise.allSettled(rest.map((follower) => flags.set('after-purged', follower.id, id)));

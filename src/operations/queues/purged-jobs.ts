@@ -75,14 +75,16 @@ async function endJob(
     followCancelled(task, exception, await ports.followUps(), state);
   const idle = { store, backend: await ports.backend(), follow };
   const message = await store.messageIfValid(id);
-  // Only the purged message has this job's canvas, so no other process could notify it, and no resume can continue it.
+  // If the job has no stored message, only the purged one has its chord and chain. Nothing could notify or continue
+  // them later, so they are notified now.
   if (message === null) await notify(purged);
   const formerIds = await continuedJobs(store, id, message?.headers ?? {}, ownerOf(job.stored));
-  // A job that resumes another has that job's work before it starts.
+  // A successor counts as begun even before its start, because it has the progress of the job that it resumes.
   const hasBegun = (record?.startedAt ?? meta.started_at ?? meta.resumed_from) != null;
   const pythonLock = await pythonLockOf(ports, store, [...formerIds, id], purged, hasBegun);
   if (!hasBegun || status === 'cancelled') {
-    // As a shelved job, it is known to have no message. So a manager or the upkeep ends it if this process dies.
+    // Mark the job as shelved, which says that it has no message. If this process dies now, a manager or the upkeep
+    // then ends it.
     const fields = { shelvedAt: nowIso(), ...(pythonLock !== null && { pythonLock }) };
     if (!(await store.actions.cancel(job, PURGED.exception, fields))) return null;
     await finishIdleCancel(idle, ports.pythonLocks(), id);

@@ -8,7 +8,7 @@ import type { OperationsPorts } from '../base/ports.ts';
 export interface RecordedMessage {
   readonly taskName: string;
   readonly queue: string;
-  /** As a first attempt. */
+  /** The task's message, in the form of a first attempt. */
   readonly envelope: Envelope;
   /** Deletes the record, so that no worker fails the task. Returns false if one has begun to. */
   readonly discard: () => Promise<boolean>;

@@ -1,5 +1,5 @@
 /**
- * Requeues a task's dead letter with the steps of a rerun (rerun.ts). Its earlier failure would otherwise outlast a success
+ * Requeues a task's dead letter in the same way as a rerun (rerun.ts). Its earlier failure would otherwise outlast a success
  * that stores no result, and a bulk rerun would run the task once more. A job becomes pending before its message is sent.
  */
 import { FailedResults } from '../../backend/failed-results.ts';
@@ -57,7 +57,7 @@ export async function requeueTask(
     const send = async (): Promise<RerunReply> =>
       store === undefined || (await reopen(store, taskId, letterId)) ? lock.send({ source, text, lists }) : 'dropped';
     if ((await sendAsPending(results, send)) !== 'sent') return false;
-    // If this write fails, a manager finds the dead letter gone, and makes it.
+    // If this write fails, a manager later sees that the dead letter is gone, and clears the field.
     await store?.setRecord(taskId, { deadLetter: '' }).catch(() => undefined);
     return true;
   } finally {

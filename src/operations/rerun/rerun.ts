@@ -1,13 +1,13 @@
 /**
- * Reruns a failed or lost task with the same id. The result backend and the broker cannot be changed in one step, so the order
- * of the steps makes sure that the task is either sent or can still be rerun:
+ * Reruns a failed or lost task with the same id. The result backend and the broker cannot be changed atomically, so the
+ * order of the writes makes sure that the task is either sent or can still be rerun:
  *
- *   step                                          if the client dies after it
+ *   action                                        if the client dies after it
  *   1 take the rerun lock, and plan the rerun     the lock expires
  *   2 delete a lost run's record or fail a chord  the same
  *   3 mark a rerun from a result as unsent        the same
  *   4 reset the results to PENDING                the kept message, or the flag, shows that it can still be rerun
- *   5 push, and delete the kept message or flag   it is sent; this step is one script
+ *   5 push, and delete the kept message or flag   it is sent; this is one script
  */
 import { FailedResults } from '../../backend/failed-results.ts';
 import { RedisReplyError } from '../../errors.ts';

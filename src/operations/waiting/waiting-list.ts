@@ -116,7 +116,7 @@ export async function listWaiting(ports: ListPorts, query: WaitingQuery = {}): P
   const queues = queue === undefined ? await fleet.allQueues() : [queue];
   const paused = await new PausedQueues(redis, settings.keys).all();
   const places = state === undefined ? BROWSED_PLACES : PLACES_OF[state];
-  // No worker takes the scheduled messages out of a paused queue's lists.
+  // No worker parks the scheduled messages of a paused queue, so its lists must be searched for them too.
   const hasEarlyQueued = state === 'scheduled' && queues.some((name) => paused.has(name));
   const chunks = new Browser(redis, settings).read({
     queues,

@@ -34,7 +34,7 @@ export async function failedBefore(
   const blockerWith = async (taskId: string): Promise<Blocker> =>
     asBlocker(ports, (await survey(ports, fleet, [taskId], search)).surveyed.get(taskId) as Surveyed);
   const flags = new Flags(ports.redis, new HistoryKeys(ports.settings.keys));
-  // The flag may be left from an earlier call with this id.
+  // The flag may be left from an earlier call with this id, so it counts only if the stored error is that of a purge.
   const purgedId = exception?.includes('purged') ? (await flags.read('after-purged', [id])).get(id) : undefined;
   if (purgedId !== undefined) return blockerWith(purgedId);
   // A Python worker keeps no message of a failed task. Recorded events show that this task has not run, and which one has.

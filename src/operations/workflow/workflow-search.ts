@@ -214,7 +214,7 @@ export class WorkflowSearch {
       this.#noteSent(taskId, followers, [groupId, relation === null ? null : id]);
       graph.add({ id: taskId, name, groupId });
       for (const follower of followers) graph.add(follower);
-      // A worker lists only the first followers.
+      // A worker lists only the first followers of a task. If it reports that this id follows too, the id is added here.
       if (relation !== null && !followers.some((follower) => follower.id === id) && graph.nodes.has(id))
         graph.add({ id, after: [taskId], bodyOf: relation === 'chord' ? groupId : null });
     }
@@ -248,7 +248,7 @@ export class WorkflowSearch {
   }
 }
 
-/** Returns the texts of which a message that names one of the ids contains at least one. */
+/** Returns the search strings for these ids. A message that names one of the ids contains at least one of them. */
 function textsFor(ids: readonly string[]): string[] {
   return ids.map(literalPartOf).flatMap((part) => [part, ...base64Forms(part)]);
 }

@@ -121,7 +121,7 @@ export function keepVerbatim<Value>(current: Value, verbatim: unknown): Value {
   return merge(current, verbatim) as Value;
 }
 
-/** Pickle and YAML have these. */
+/** Returns true for a set or a map, as pickle and YAML produce them. */
 function isCollection(value: unknown): boolean {
   return types.isSet(value) || (types.isMap(value) && !(value instanceof OrderedKeys));
 }

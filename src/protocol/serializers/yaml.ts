@@ -50,7 +50,7 @@ export function loadYaml(text: string, onDuplicate?: (key: string, line: number)
   for (const token of new (yaml().Parser)().parse(text)) {
     checkDepth(token, 1);
     tokens.push(token);
-    // Each further one would become an error with its own stack.
+    // Stop at the first error. Each further one would become an Error with its own stack, which costs memory.
     if (token.type === 'error') break;
   }
   const composer = new (yaml().Composer)({

@@ -8,7 +8,7 @@ import { UnsupportedValueError } from './unsupported-value.ts';
 const MIB = 2 ** 20;
 /** Every heap has room for this much, so an ordinary message never reads the heap's statistics. */
 const ALWAYS_FREE = 8 * MIB;
-/** A text and its value may take twice the parsable size. The rest of that is for the errors of the estimates. */
+/** A text and its value may take twice the parsable size. This is less than 2, to leave room for errors in the estimates. */
 const TIMES_PARSABLE = 1.6;
 
 /** Approximate sizes in V8, in bytes, with the reference from the parent. */

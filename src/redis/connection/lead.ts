@@ -11,7 +11,7 @@ import type { RedisServer } from '../address/url.ts';
 /** Says which server of a list leads: its number from 1, or 0 for none. */
 export type LeadChange = readonly [list: string, number: number];
 
-/** A thread is not notified of a change, because the main thread may be blocked by then. */
+/** How often a thread checks for a change. It cannot rely on a notification, because the main thread may be blocked. */
 const POLL_MS = 100;
 
 const { cells, listeners } = globalSingleton('leads', () => ({

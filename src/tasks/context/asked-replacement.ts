@@ -17,7 +17,8 @@ interface Run {
  * @param replacing - rejects with Ignore once the replacement is sent
  */
 export function noteReplacement(run: Run, replacing: Promise<never>): Promise<never> {
-  // The run has its outcome, so it cannot report a refusal.
+  // The run already has its outcome, and cannot fail with a refusal. So the caller gets the plain promise, whose
+  // rejection is reported if nothing handles it.
   if (isLate(run) || isInHook(run)) return replacing;
   const shown = new Observed<never>((_, reject) => void replacing.catch(reject));
   shown.markHandled();

@@ -5,7 +5,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { globalSingleton } from '../../util/values/global-singleton.ts';
 
-/** It costs nothing until its first use. */
+/** An AsyncLocalStorage costs nothing until its first use, so plain tasks do not pay for this one. */
 const owners = globalSingleton('onBehalfOf', () => new AsyncLocalStorage<readonly unknown[]>());
 
 export function runOnBehalfOf<Result>(tasks: readonly unknown[], work: () => Result): Result {

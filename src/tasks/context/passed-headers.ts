@@ -46,8 +46,8 @@ export function isOutsideScope(config: HeaderConfig): boolean {
 }
 
 /**
- * Returns a function that calls `work` with `task` as the current task, and with the present scope. A shared queue
- * starts each function where the previous one has ended, which is in the async context of another run.
+ * Returns a function that calls `work` with `task` as the current task, and with the present scope. A queue shared by
+ * several runs starts each function when the previous one ends, and so in the async context of another run.
  *
  * It does not restore the whole async context, which would drop a transaction that the queued function has just opened.
  */

@@ -11,7 +11,10 @@ import type { TaskLogger } from '../outcome/task-logger.ts';
 import { findCurrentTask, partsOf, type CoreContext } from './context.ts';
 import { isInHook } from './write-guard.ts';
 
-/** A send may never end: Redis is unreachable, or a receiver of its signal is what closes the app. */
+/**
+ * Limits the wait for sends. One may never end, if Redis is unreachable, or if a receiver of its signal closes the app
+ * and so waits for that very send.
+ */
 export const MAX_SEND_WAIT_MS = 3000;
 
 /** Properties of the run's context, because WeakMap entries for every run would slow the hot path. */
@@ -52,7 +55,8 @@ export class PendingSends {
         async (error: unknown) => {
           shown.markHandled();
           reject(error);
-          // An async function that returns the promise follows it only in the next microtask.
+          // If an async function returns the promise, it subscribes only in the next microtask. `isAwaited` is false
+          // until then.
           await Promise.resolve();
           end();
           if (!shown.isAwaited)
@@ -92,8 +96,8 @@ export function finishSends(run: Run): Promise<void> | undefined {
 }
 
 /**
- * Refuses the sends of a terminated run whose handler cannot be killed. That ends with the handler, because a shared timer
- * or connection that it has created keeps the run as its current task.
+ * Refuses the sends of a terminated run whose handler cannot be killed, until that handler ends. A shared timer or connection
+ * that it has created keeps the run as its current task, so a lasting refusal would also stop the sends of other runs.
  */
 export function refuseSends(run: Run): void {
   run[REFUSES] ??= 'unlogged';

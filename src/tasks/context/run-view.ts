@@ -1,9 +1,10 @@
 /**
- * Gives each run of a `TaskHandler` a `this` that knows the run. One instance serves all runs, and behind a shared queue
- * the async context is that of another run, so `this.request` cannot rely on it.
+ * Gives each run of a `TaskHandler` a *view*: a proxy of the instance that knows the run, and serves as its `this`. One
+ * instance serves all runs. If a queue shared by several runs calls a method, the async context is that of another run,
+ * so `this.request` would be the wrong request if it relied on that context.
  *
- * A class with private members and an arrow function in a field get the instance itself, which has only the async context.
- * With tenants, that could be another tenant's, so both are refused.
+ * A class with private members cannot use a proxy, and an arrow function in a field is bound to the instance. Both have
+ * only the async context, which could be another tenant's, so an app with tenants refuses them.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { ConfigError, IllegalStateError } from '../../errors.ts';
@@ -17,7 +18,10 @@ import { isLate } from './write-guard.ts';
 /** The key under which a view has its run. `TaskHandler` declares it, to ask for views. */
 export const OWN_RUN = Symbol.for('celeriac.ownRun');
 
-/** The runs that have given a field its first object, as in `this.client ??= connect(() => this.request)`. Others may use their view. */
+/**
+ * The runs that have stored the first object in a field, as in `this.client ??= connect(() => this.request)`. That
+ * object may keep the run's view, and other runs may then use it.
+ */
 const sharingRuns = globalSingleton('sharingRuns', () => new WeakSet<TaskContext>());
 
 const NO_TENANT = 'cannot tell which run it serves, so with celeriac_scope_headers it could act for another tenant';

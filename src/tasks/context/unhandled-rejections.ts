@@ -22,7 +22,8 @@ export function noteRejection(run: object, rejection: Rejection): void {
 /** Returns undefined if the run has had no such rejection. Otherwise resolves to the reason of one that is still unhandled. */
 export function unhandledRejection(run: object): Promise<unknown> | undefined {
   const rejections = (run as Run)[REJECTIONS];
-  // Node.js reports a late handler only after the microtasks, in which the task may have returned.
+  // Node.js reports that a rejection was handled after all only once the microtasks have run. The task may return
+  // before that, so this waits for the event loop.
   return (
     rejections &&
     new Promise((resolve) => setImmediate(() => resolve(rejections.find(({ isHandled }) => !isHandled)?.reason)))

@@ -34,7 +34,7 @@ const HEADERS_WATCH = Symbol.for('celeriac.headersWatch');
 
 interface Run {
   readonly request: TaskRequest;
-  /** A field that was empty has no test. */
+  /** For each field, a function that checks whether it has changed. A field that was empty has none. */
   [LINKS_WATCH]?: Partial<Record<Link, HasChanged>>;
   [HEADERS_WATCH]?: HasChanged;
 }

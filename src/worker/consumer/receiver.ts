@@ -213,7 +213,7 @@ export class Receiver {
   /** A task with an unknown type or too much data is still a valid call, whose caller waits for an outcome. */
   async quarantine(delivery: Delivery, error: unknown): Promise<void> {
     try {
-      // In protocol 1, the id is inside the content.
+      // A message of protocol 1 has its id inside the unreadable content, so no failure can be stored for it.
       if (error instanceof UnsupportedValueError && isTaskMessage(delivery.decode())) await this.#fail(delivery, error);
     } finally {
       if (!delivery.isSettled) await delivery.deadLetter(errorMessage(error));

@@ -5,8 +5,9 @@
  *   has an errback, chain or chord    with its ack        is dropped, because those have reacted to the failure
  *   has none                          after one second    replaces the failure
  *
- * So a short task without follow-ups costs Redis nothing. The record is deleted before the outcome, because a task that has
- * ended may leave no trace in the result backend, and would otherwise get its errback if the worker died just then.
+ * So a short task without follow-ups costs Redis nothing. The record is deleted before the outcome is stored. In the
+ * other order, a worker that dies in between would leave the record of a finished task. If that task stores no result,
+ * it would then be failed as lost, and its errbacks would run.
  */
 import type { RunRecord } from '../../broker/base/holder.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
@@ -70,7 +71,8 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
 
   /** Deletes a run's record, and marks the run as fenced if its outcome must be dropped. */
   beforeOutcome(request: Request, outcome: Outcome): Promise<void> | undefined {
-    // A cold stop may not get to store this failure. Another worker then stores the same, so the record stays until `settled`.
+    // A cold stop may end the process before this failure is stored. So the record stays until `settled`, and another
+    // worker can store the same failure from it.
     if (outcome.kind === 'lost' && outcome.reason !== undefined && this.#isCertain(request)) return undefined;
     return this.#end(request);
   }
@@ -116,15 +118,16 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     }
   }
 
-  /** This includes former ids, whose records a restored snapshot may bring back too. */
+  /** Returns this process' records, also those under its former instance ids, which a restored snapshot may bring back. */
   async #read(): Promise<string[]> {
     const { broker, channel } = this.#ports;
     return (await new RunRecords(channel.redis, broker.keys).of([...this.#instances])).map(idOf);
   }
 
   /**
-   * Deletes the records of runs that have ended. Redis may have restarted from a snapshot that has some, and another worker
-   * would fail those tasks once this one is gone. One check is enough, because a run knows its record before Redis does.
+   * Deletes the records of runs that have ended. Redis may have restarted from a snapshot that has some, and another
+   * worker would fail those tasks once this one is gone. A run notes its record before Redis stores it, so a record
+   * that no run knows is stale without a second check.
    */
   async #deleteStale(): Promise<void> {
     const recorded = await this.#read();
@@ -166,7 +169,10 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     return membership.hasValidLease && delivery.instance === instance;
   }
 
-  /** The reply to an ack may arrive after an outage, in which another worker has failed the task and called its errbacks. */
+  /**
+   * Checks that the run's record is still this worker's. If the reply to the ack was held up by an outage, another
+   * worker may have failed the task and called its errbacks, so it must not start.
+   */
   async #mayStart(request: Request): Promise<boolean> {
     const { name, id, delivery, logFields } = request;
     await this.#write(request);

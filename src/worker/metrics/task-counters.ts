@@ -82,7 +82,7 @@ export class TaskCounters implements TaskObserver {
     if (seconds !== null) this.#statsOf(request.headers.task).duration.observe(seconds);
   }
 
-  /** A cancel overrules the handler's outcome, and so does a result that cannot be stored. */
+  /** Counts the run by how it has ended. That differs from its outcome after a cancel, or if its result cannot be stored. */
   settled({ headers, end, lateError }: Request, outcome: Outcome): void {
     const kind = end?.kind === 'revoked' ? 'revoked' : lateError === undefined ? outcome.kind : 'failure';
     if (kind !== 'retry' || !isSuspended(outcome)) this.#statsOf(headers.task).count(STATUS[kind]);

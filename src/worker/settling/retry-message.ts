@@ -38,7 +38,8 @@ export async function sendRetry(
   const own = type.definition.options;
   const received = await verbatimArguments(request.delivery.decode());
   const { parameters } = type.definition;
-  // Only JSON has a verbatim form, and a resumed job has other arguments than its message.
+  // Unchanged arguments get their types back from the body first. `received` is not enough for that: only JSON has a
+  // verbatim form, and a resumed job has other arguments than its message.
   const typed = keepUnchanged(nextArguments(plan, body, parameters), body, parameters);
   const { args, kwargs } = received === null ? typed : keepUnchanged(typed, received, parameters);
   const current = keepVerbatim({ args: body.args, kwargs: body.kwargs }, received);

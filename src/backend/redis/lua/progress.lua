@@ -113,7 +113,8 @@ local accesses = read_calls(function(first_key, last_key, first, last)
 end)
 local exists = existence_of(flags)
 
--- No access counts toward MAX_WORK: one that is sent again could arrive after a later one of its run.
+-- No access counts toward MAX_WORK. If the chunk were cut short, the rest would be sent again, and could arrive after a
+-- later access of the same run.
 return answer_calls(accesses, function(access)
   local first_key, last_key, first, last = unpack(access)
   local names, dropped

@@ -13,7 +13,8 @@ end
 -- The tag is ambiguous if "delivery_tag" occurs twice, for example in a header. The wrong one could be the tag of
 -- another message, and a Python worker that handles that message would overwrite or delete this field.
 local function tag_hint(message)
-  -- A search stops at each occurrence of its first character, and a message has far fewer underscores than quotes.
+  -- Find `_tag"` first. A search pauses at each occurrence of its first character, and a message has far fewer
+  -- underscores than quotes.
   local near = string.find(message, '_tag"', 1, true)
   if not near then return '' end
   local _, at = string.find(message, '"delivery_tag"', math.max(near - #'"delivery', 1), true)

@@ -1,4 +1,4 @@
--- Acknowledges a chunk of messages by deleting them from `unacked`. Some may become run records in the same step.
+-- Acknowledges a chunk of messages by deleting them from `unacked`. Some may become run records in the same call.
 --
 -- KEYS  1 answers, 2 unacked, 3 unacked_index, 4 held, and with records: 5 runners, 6 expiry, 7 run-records
 -- ARGV  1 and 2 for `once`, 3... fields, and with records: for each field its record's name or '', then the instance

@@ -8,7 +8,7 @@
 local from, size = tonumber(ARGV[1]), tonumber(ARGV[2])
 local read, early, bytes = 0, 0, 0
 while read < size and bytes < 2097152 do
-  -- The reads double, so that a run of large messages ends the page early.
+  -- Each read is about as large as all earlier ones together, so that large messages end the page before many are loaded.
   local messages = redis.call('LRANGE', KEYS[1], from + read, from + math.min(2 * read, size - 1))
   if #messages == 0 then break end
   for _, message in ipairs(messages) do

@@ -46,7 +46,7 @@ export function rulesOf(
   const { fairBy, rate, concurrency, onBadKey } = queueOptions;
   const rules: Rule[] = [];
   if (fairBy !== undefined) {
-    // Even with 'run', a call without a key must not overtake the others.
+    // `onBadKey: 'run'` is not passed on, because a call without a key would then overtake the calls that wait for their turn.
     const turns = { by: fairBy, onBadKey: onBadKey === 'fail' ? onBadKey : undefined };
     rules.push(ruleOf(queueLimitName(queue, 'turns'), turns, definition));
   }

@@ -380,7 +380,8 @@ export class WaitLists implements WaitListSource {
       else {
         const permit = permitId(instance, verdict.permit);
         if (!this.permits.claim(permit)) {
-          // The reply was lost for two checks. The repeated call may have granted the released permit again.
+          // The reply took so long that two checks have released the permit as stale. A repeat of the call may have
+          // granted it again, so it is released once more, and the task asks anew.
           this.permits.release(permit, { hasRun: false, comesAgain: true });
           this.admit({ ...admission, isFirst: true });
           continue;

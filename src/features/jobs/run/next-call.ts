@@ -1,6 +1,7 @@
 /**
- * Ties a position to its arguments. A retry, snooze or replacement for the next page would otherwise skip the rows that were finished on
- * this one. But one with a new token must keep its steps, so only the handler can say which is meant.
+ * Ties a position to the arguments for which it was saved. If a retry, snooze or replacement for the next page
+ * inherited this page's position, it would skip rows. But a retry that only passes a new token must keep its steps.
+ * Only the handler knows which is meant, so a change of the arguments is refused without the option `checkpoint`.
  */
 import type { StoredProgress } from '../../../backend/progress.ts';
 import { IllegalStateError } from '../../../errors.ts';
@@ -32,9 +33,9 @@ const WORK_PREFIXES = [RESULT_PREFIX, LOOP_PREFIX, NOTE_PREFIXES.wait];
 export interface NextCallPorts {
   readonly checkpoint: RunCheckpoint;
   readonly stop: RunStop;
-  /** The run's own access, which shows whether it has used its checkpoint or journal. */
+  /** The progress as the run uses it. Its `isUsed` shows whether the run has touched its checkpoint or journal. */
   readonly progress: Progress;
-  /** A further reader, whose use shows nothing. */
+  /** Returns a second reader of the same keys, whose reads do not set the run's `isUsed`. */
   readonly reader: () => Progress;
 }
 
@@ -93,7 +94,10 @@ export class NextCall {
     return this.#ports.progress.isUsed || this.#ports.checkpoint.mayBeInherited;
   }
 
-  /** An automatic retry cannot say what changed arguments mean, so it gets those that the position belongs to. */
+  /**
+   * Undoes the handler's changes to its arguments before an automatic retry. That has no option `checkpoint` to say
+   * whether the position still applies, so it gets the arguments for which the position was saved.
+   */
   async #restore(): Promise<void> {
     if (!(await this.#arguments.differFromRetry()) || !(await this.#hasSavedWork())) return;
     const { args, kwargs } = asText(await this.#arguments.read());
@@ -101,7 +105,10 @@ export class NextCall {
     warnOnce(this.#task, RESTORED);
   }
 
-  /** The run's own read would count as a use of the checkpoint, after which a task without access to it would fail. */
+  /**
+   * Clears progress that was saved by default. It checks with the second reader first: a read by the run would set
+   * `isUsed`, and `#read` would then fail a task that may not access these keys.
+   */
   async #dropShownProgress(): Promise<void> {
     const { checkpoint, progress } = this.#ports;
     if (progress.isUsed || (await this.#read()).checkpoint !== null) await checkpoint.beforeOtherArguments();
@@ -109,7 +116,7 @@ export class NextCall {
 
   async #hasSavedWork(): Promise<boolean> {
     const { checkpoint, fields } = await this.#read();
-    // Only a handler that loads it takes the data in its message for a position.
+    // A checkpoint in the message counts as saved work only if the handler has used its checkpoint or journal.
     const given = (): unknown => (this.#ports.progress.isUsed ? checkpointFromKwargs(this.#task.request.kwargs) : null);
     const isWork = (field: string): boolean => WORK_PREFIXES.some((prefix) => field.startsWith(prefix));
     return (
@@ -117,14 +124,17 @@ export class NextCall {
     );
   }
 
-  /** A task that stores nothing needs neither a result backend nor access to these keys. */
+  /**
+   * Ignores an error unless the run has used its progress. A task that stores nothing must be able to retry without a
+   * result backend, or without access to these keys.
+   */
   async #read(): Promise<StoredProgress> {
     const reading = this.#ports.reader().readAll();
     return this.#ports.progress.isUsed ? reading : reading.catch(() => ({ checkpoint: null, fields: {} }));
   }
 }
 
-/** A misspelled `clear` would keep the position. */
+/** Refuses an unknown value. If a misspelled `clear` were ignored, the next run would keep the position. */
 function checkChoice(choice: unknown): void {
   if (choice != null && choice !== 'keep' && choice !== 'clear')
     throw refusal(`the option checkpoint must be 'keep' or 'clear', not ${describe(choice)}`);

@@ -1,6 +1,7 @@
 /**
- * The checkpoint as one run uses it. It has one writer: the handler, its reported progress, or a loop outside a step. A second
- * one would replace the position of the first, and so gets an error. A hook, or a `catch` around that writer, only adds to it.
+ * The checkpoint as one run uses it. A run may have one writer of its position: the handler, `task.progress()`, or a loop
+ * outside a step. If a second writer replaced the position of the first, the next run could skip work, so the second gets
+ * an error. A save in a hook, or in a `catch` after a stop or a loop's error, is merged into the position instead.
  */
 import { IllegalStateError } from '../../../errors.ts';
 import { checkpointFromKwargs, RESUMES_HEADER } from '../../../protocol/job-message.ts';
@@ -23,7 +24,7 @@ import { mayBeReplay } from './quiet-replay.ts';
 import type { RunStop } from './run-stop.ts';
 import { beforePosition } from './steps/uncommitted.ts';
 
-/** `saveProgressCheckpoint` is the handler's own save, in the form of progress, and so goes with either. */
+/** `either` is `saveProgressCheckpoint`. The handler calls it, but it stores progress, so it conflicts only with a loop. */
 type Writer = 'handler' | 'progress' | 'either' | 'loop';
 
 const WRITERS: Readonly<Record<Writer, string>> = {
@@ -64,7 +65,7 @@ export class RunCheckpoint extends Checkpoint {
     this.#ports = ports;
     this.#given = given;
     this.firstList = {
-      // The `current` of progress would pass for the number of finished items.
+      // If progress was saved here, the list would take its `current` for the number of finished items, and skip those.
       load: () => this.#read().then(({ data, savedBy }) => (savedBy === 'progress' ? null : data)),
       save: (data) => this.firstList.saveWithResults(data, {}),
       saveWithResults: (data, results) => {
@@ -107,7 +108,8 @@ export class RunCheckpoint extends Checkpoint {
   async progressSaver(): Promise<((data: ProgressData) => Promise<void>) | undefined> {
     if (this.#option === false || isInHook(this.#task)) return undefined;
     if (this.#option === true) return this.claim('progress') ? (data) => this.saveProgress(data) : undefined;
-    // 1.x saved progress by default. A job that has such a checkpoint goes on saving it, or its next pass would start at that position.
+    // 1.x saved progress by default. If a job with such a checkpoint stopped updating it, its next pass would start at
+    // the outdated position. So that job goes on saving its progress.
     const { savedBy } = (await this.#readEarlier()) ?? {};
     if (savedBy !== 'progress' && savedBy !== 'hook') return undefined;
     return async (data) =>
@@ -115,8 +117,9 @@ export class RunCheckpoint extends Checkpoint {
   }
 
   /**
-   * Makes `writer` the run's only one. Returns false if there is another, but that has thrown or the run has stopped.
-   * @throws IllegalStateError if there is another
+   * Makes `writer` the run's only writer. Returns false if the run has another, but its loop has thrown or the run is
+   * stopped. The caller is then probably a `catch`, which may add to the position.
+   * @throws IllegalStateError if the run has another writer, in any other case
    */
   claim(writer: Writer): boolean {
     const first = (this.#writer ??= writer);
@@ -133,8 +136,9 @@ export class RunCheckpoint extends Checkpoint {
   }
 
   /**
-   * Runs a list or cursor that is outside all steps. A cursor is not stored in the checkpoint, but only its order identifies it.
-   * So a handler that loads its position would give the next file the cursor of the last.
+   * Runs a list or cursor that is outside all steps. A cursor is stored in the journal, so it is normally no writer of
+   * the checkpoint. But only its order in the handler identifies it. If a handler loads a position to go on with its
+   * second file, that file would get the first file's cursor. So after `load()`, a cursor counts as a writer too.
    */
   async withLoop<Result>(kind: 'list' | 'cursor', run: () => Promise<Result>): Promise<Result> {
     if (kind === 'cursor' && !this.#hasLoaded) return run();
@@ -157,8 +161,8 @@ export class RunCheckpoint extends Checkpoint {
   }
 
   /**
-   * Call this when the run passes a pause point with data. A position that only a pause has saved is then outdated, and nothing
-   * replaces it. The job's next file or pass would start there.
+   * Call this when the run passes a pause point with data. Such data is saved only if the run pauses. If the position of
+   * an earlier pause stayed, nothing would update it, and the job's next file or pass would start there. So it is cleared.
    */
   async moveOn(): Promise<void> {
     if (this.#hasMovedOn) return;
@@ -167,14 +171,17 @@ export class RunCheckpoint extends Checkpoint {
   }
 
   /**
-   * Call this before a retry that has no error, and so may begin a new pass. 1.x did not mark the position of a pause, and let
-   * progress replace it here.
+   * Call this before a retry that has no error, and so may begin a new pass. 1.x did not mark the position of a pause,
+   * so `moveOn` cannot recognize it, and the new pass would start there. It is cleared here instead.
    */
   async beforeNewPass(): Promise<void> {
     if (this.#hasMovedOn && this.#option === undefined) await this.#dropIf(({ marks }) => marks.savedBy === undefined);
   }
 
-  /** Call this before other arguments. Progress that 1.x has saved by default must not fail a task that only shows it. */
+  /**
+   * Call this before a retry or replacement with other arguments, which is refused if it would inherit a position. 1.x
+   * saved progress by default, so a task that only shows its progress would fail. That checkpoint is therefore cleared.
+   */
   async beforeOtherArguments(): Promise<void> {
     if (this.#option === undefined) await this.#dropIf(({ savedBy }) => savedBy === 'progress');
   }
@@ -187,7 +194,8 @@ export class RunCheckpoint extends Checkpoint {
     this.#text = undefined;
     this.#earlier = Promise.resolve(undefined);
     if (this.#given() === undefined || this.#hasSucceeded) return super.clear();
-    // Without a stored checkpoint, the data in the message would count again. One write, so that a crash cannot leave none.
+    // If the checkpoint were deleted, the next run would go back to the data in its message. So it is replaced with a
+    // cleared one, in one write that a crash cannot interrupt.
     await guard(async () => {
       const drop = Object.keys((await progress.readAll()).fields);
       await progress.write(writeClearedCheckpoint(this.#task.name), { drop });
@@ -196,12 +204,12 @@ export class RunCheckpoint extends Checkpoint {
     this.clearsOnSuccess = true;
   }
 
-  /** Like `clear`, for a replacement, whose message is a new one. */
+  /** Like `clear`, before a replacement. That has a new message, so no cleared checkpoint is needed to hide this one's data. */
   delete(): Promise<void> {
     return super.clear();
   }
 
-  /** Call this before the hooks of a success. No further run reads the message. */
+  /** Call this before the hooks of a success. No further run reads the message, so `clear` may delete the checkpoint. */
   noteSuccess(): void {
     this.#hasSucceeded = true;
   }
@@ -222,7 +230,7 @@ export class RunCheckpoint extends Checkpoint {
     };
     if (stop.reason === undefined) return write();
     return stop.saveOnce(() => {
-      // Neither write waits for a round trip if it need not, because a cold shutdown leaves no time for one.
+      // A cold shutdown may end the process before Redis replies. So the save and its undo wait for a reply only if they must.
       const before = this.#text === undefined ? progress.readCheckpoint() : this.#text;
       const written = write();
       const ended = Promise.allSettled([before, written]);
@@ -252,14 +260,14 @@ export class RunCheckpoint extends Checkpoint {
   /** Resolves to the position that an earlier run has left, or to undefined. A first run reads nothing. */
   #readEarlier(): Promise<StoredCheckpoint | undefined> {
     if (!this.mayBeInherited || this.#hasSaved) return Promise.resolve(undefined);
-    // An invalid checkpoint fails `load()`, but must not fail a report.
+    // An invalid checkpoint fails `load()`, but must not fail a handler that only reports progress.
     const reading = (): Promise<StoredCheckpoint | undefined> => this.#read().catch(() => undefined);
     return (this.#earlier ??= reading().then((stored) => (stored?.data === null ? undefined : stored)));
   }
 
   async #read(): Promise<StoredCheckpoint> {
     const text = await this.#ports.progress.readCheckpoint();
-    // A write may have followed the read.
+    // If a write was made while this read was pending, `#text` is newer than the reply, and stays.
     this.#text ??= text;
     return checkpointOfRun(this.key, text, this.#given);
   }

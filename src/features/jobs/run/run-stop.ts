@@ -1,9 +1,11 @@
 /**
- * Keeps a run from completing, and its position from moving on, after a pause or an abort. A `catch` for bad rows takes the stop
- * for one, and would skip all further rows. But a `catch` that rethrows may save the exact position. So the first save after a stop
- * is written, and undone once the handler turns out to go on.
+ * Keeps a run from succeeding, and its position from advancing, after a stop: a pause or an abort. If a `catch` for bad
+ * rows swallows the stop, the handler skips each further row and saves a position past it, so those rows would be lost.
+ * But a `catch` that rethrows may first save the exact position, which is worth keeping. The two look alike at first.
+ * So the first save after a stop is written, and undone if the handler then goes on.
  *
- * An abort counts from when the handler can know of it. Without the signal, and until a check throws, none of its work is cut short.
+ * An abort counts as a stop only once the handler has read `task.signal`, or a check has thrown. Until then, it cannot
+ * have cut any of the handler's work short.
  */
 import { WorkerShutdownError } from '../../../errors.ts';
 import { revokedBy } from '../../../tasks/context/abort-run.ts';
@@ -47,7 +49,10 @@ export class RunStop {
     this.#signal = partsOf(task).controller.signal;
   }
 
-  /** The pause or abort of which the handler can know, or undefined. A terminated run has no next one, and so is left out. */
+  /**
+   * The pause or abort of which the handler can know, or undefined. A terminate is left out, because no later run will
+   * use the position.
+   */
   get reason(): unknown {
     const interruption = this.#ports.interruption();
     if (isPause(interruption)) return interruption;
@@ -95,17 +100,21 @@ export class RunStop {
     if (this.#hasSaved) {
       this.#hasGoneOn = true;
       this.#warn();
-      // A loop that catches everything must not block the worker.
+      // If this resolved at once, a loop that catches every error would never yield, and would block the worker.
       return endOfTurn();
     }
     const { written, undo } = save();
     this.#hasSaved = true;
     this.#undo = undo;
-    // A worker that shuts down ignores the outcome, and may be gone by the reply. So the undo must be able to follow at once.
+    // A worker that shuts down may exit before Redis replies. If the handler waited for that reply, a wrong position
+    // would be stored without its undo.
     if (!(this.reason instanceof WorkerShutdownError)) await written;
   }
 
-  /** Call this when the checkpoint is cleared. The work behind the earlier position may be deleted too. */
+  /**
+   * Call this when the checkpoint is cleared. The handler may have deleted its earlier work too, so an undo must not
+   * bring back the position of that work.
+   */
   noteClear(): void {
     this.#undo = undefined;
   }

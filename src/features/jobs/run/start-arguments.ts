@@ -1,4 +1,7 @@
-/** The arguments with which a run has started. Its request does not serve, because the handler may change that. */
+/**
+ * The arguments with which a run has started. They cannot be taken from its request later, because the handler may have
+ * changed that.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { argumentsWithoutJob, RESUMES_HEADER } from '../../../protocol/job-message.ts';
 import { restoreOmitted } from '../../../protocol/omitted.ts';
@@ -22,7 +25,8 @@ export class StartArguments {
 
   constructor(task: TaskContext) {
     this.#task = task;
-    // The worker fills in the arguments that the message of a resume leaves out.
+    // The arguments are normally read from the message, if they are ever needed. The message of a resume may leave some
+    // out, which the worker has filled in, so they are copied now.
     if (partsOf(task).raw === undefined || RESUMES_HEADER in task.request.headers) this.#copy = copyOf(task.request);
   }
 
@@ -46,7 +50,7 @@ export class StartArguments {
   async #differFrom(next: Arguments): Promise<boolean> {
     const start = await this.read();
     if (this.#digestOf(next) === this.#digestOf(start)) return false;
-    // The schema may drop a keyword that the handler reads from its request.
+    // A schema may drop an undeclared keyword that the handler reads from its request, so a change to one always counts.
     const declared = orderedNames(this.#parameters);
     if (this.#digestOf(next, declared) !== this.#digestOf(start, declared)) return true;
     return !(await this.#giveSameInput(start, copyOf(next)));
@@ -61,7 +65,8 @@ export class StartArguments {
       const [start, next] = await Promise.all(
         asText(calls).map(async ({ args, kwargs }) => bind(args, kwargs, request.headers, request)),
       );
-      // Instances with only private fields would all be equal, so this throws for them.
+      // Two different instances with only private fields would compare as equal. This throws for them, so they count as
+      // changed.
       refuseEmptied(() => dumps(start));
       return isDeepStrictEqual(start, next);
     } catch {
@@ -70,8 +75,8 @@ export class StartArguments {
   }
 
   /**
-   * The same whether an argument is passed by position or by name, whether a literal default is written out, whether
-   * a UUID has its type or is a string, and in whichever order an object has its keys.
+   * Returns a digest that is the same whether an argument is passed by position or by name, whether a literal default
+   * is written out, whether a UUID has its type or is a string, and in whichever order an object has its keys.
    */
   #digestOf({ args, kwargs }: Arguments, ignored: readonly string[] = []): string {
     const parameters = this.#parameters;

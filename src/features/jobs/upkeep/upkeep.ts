@@ -190,7 +190,7 @@ export class Upkeep {
     return true;
   }
 
-  /** Ends a job without a message if the cancel or purge that has decided its end has died. Returns true if it does. */
+  /** Ends a job without a message, if the process that has cancelled or purged it has died halfway. Returns true if it does. */
   async #finishIfInterrupted(job: KeptJob): Promise<boolean> {
     const { store, backend, pythonLocks } = this.#ports;
     const { id, meta, record, further } = job;

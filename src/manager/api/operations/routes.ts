@@ -81,7 +81,8 @@ async function perform(context: ApiContext, operation: Operation, request: Reque
 function jobOf({ manager }: ApiContext, { id: operationId, jobAction }: Operation, request: Request): Promise<Job> {
   const id = pathId(request);
   return manager.getJob(id).catch((error: unknown) => {
-    // The search reads all queues, and may find another user's job.
+    // Only a caller who sees all jobs gets an explanation, because its search reads all queues, and may find another
+    // user's job.
     if (!seesAll(principalOf(request))) throw error;
     if (jobAction !== undefined) return refuseUnsent(manager, id, jobAction(request), error);
     if (operationId === 'getJob' || operationId === 'getJobStatus') return refuseBehindPause(manager, id, error);

@@ -1,4 +1,7 @@
-/** Tracks whether this process has programs, which a platform's SIGTERM to every process may have killed. */
+/**
+ * Tracks whether this process has *programs*: child processes that its tasks have started. A platform that sends
+ * SIGTERM to every process kills them too, and the failure of their task is then not its fault.
+ */
 import childProcess, { type ChildProcess } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';
 import { syncBuiltinESMExports } from 'node:module';
@@ -19,7 +22,8 @@ export function watchPrograms(): () => boolean {
     running += 1;
     (message as { readonly process: ChildProcess }).process.once('close', ended);
   });
-  // Node.js does not announce a synchronous call. A signal that comes during one is noticed only once the event loop is free.
+  // Node.js does not announce a synchronous call, so those functions are wrapped. A signal that comes during one is
+  // noticed only once the event loop is free, so the program counts as running until then.
   const apply = (call: (...args: never[]) => unknown, self: unknown, args: unknown[]): unknown => {
     running += 1;
     setImmediate(ended);

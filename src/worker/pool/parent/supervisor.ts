@@ -184,7 +184,8 @@ export class Supervisor {
 
   #maintain(): void {
     if (this.#isStopping) return;
-    // SIGTERM usually means that the worker stops too. Replacing every busy process at once would double its memory.
+    // A child that has received SIGTERM is replaced only after it has exited. The signal usually reaches all children,
+    // and replacing them while they finish their tasks would double the worker's memory.
     const finishing = this.members.filter(({ hasReceivedTerm }) => hasReceivedTerm).length;
     let missing = this.#size - this.#current('member').length - finishing;
     for (const spare of this.#current('spare')) {

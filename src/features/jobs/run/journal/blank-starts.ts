@@ -16,7 +16,8 @@ export function noteBlankStart(run: object, isFlagged: boolean, askedAt: number)
 /** Returns what the start has seen of a pause, or undefined if the run may have a journal. */
 export function takeBlankStart(run: unknown): PauseSigns | undefined {
   const signs = blankStarts.get(run as object);
-  // The signs will refer to the whole run, by the async context of a promise. The entry would keep it until a full collection.
+  // The signs will hold a promise whose async context refers to the whole run. If the entry stayed, the run would
+  // survive until a full garbage collection.
   blankStarts.delete(run as object);
   return signs;
 }

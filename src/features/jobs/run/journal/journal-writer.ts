@@ -23,7 +23,10 @@ export interface JournalPorts {
   readonly guard: <T>(write: () => Promise<T>) => Promise<T | undefined>;
 }
 
-/** The new value of a field, or undefined to delete it. A record is serialized only if it is sent, which that of a quick step's start is not. */
+/**
+ * The new value of a field, or undefined to delete it. A record is serialized only when it is sent, because the end of
+ * a quick step replaces the record of its start before that.
+ */
 export type Change = readonly [field: string, value: string | StepRecord | undefined];
 
 type Changes = Map<string, Change[1]>;

@@ -42,7 +42,7 @@ export class VersionedProgress extends Progress {
 
   override async readCheckpoint(): Promise<string | null> {
     const text = await super.readCheckpoint();
-    // Both a journal and a pause before the start leave an empty checkpoint.
+    // An empty checkpoint comes either from a journal or from a pause before the start. Only the journal is progress.
     this.#isFirst ??=
       text === null || (isEmptyCheckpoint(text) && !(STEP_COUNT in (await this.readSome([STEP_COUNT]))));
     return text;

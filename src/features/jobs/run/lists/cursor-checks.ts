@@ -7,7 +7,8 @@ import { warnOnce, type ValueOwner } from '../../../../log/warn-once.ts';
  * Returns the class of a part of the cursor that is read back as another type, or null.
  *
  * @param text - the cursor's stored form
- * @param hasProgress - true if the job has stored a cursor. It could not go on from there with another `cursorOf`
+ * @param hasProgress - true if the job has stored a cursor. A Date is then accepted, because with another `cursorOf`
+ * the job could not go on from that cursor
  * @throws TypeError if the cursor contains a Date
  */
 export function checkCursor(task: ValueOwner, cursor: unknown, text: string, hasProgress: boolean): string | null {

@@ -8,14 +8,17 @@ import { dumps, loadsAsText } from '../../../../protocol/serializers/json.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
 import type { LoopStore, SaveKind } from './item-loop.ts';
 
-/** Its value is a `Head`. The field of each `Addition` has its number after this. */
+/** The field that stores the `Head`. With a number appended, it is the field of that `Addition`. */
 const HEAD_FIELD = 'celeriac:added:';
 /** Up to this number of ids, the whole checkpoint costs no more than an addition. */
 const MAX_IDS_ALWAYS_WHOLE = 100;
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The whole checkpoint that additions continue. Another writer's lacks the `revision`, or at least has other ids. */
+/**
+ * Identifies the whole checkpoint that additions continue. If another writer has replaced that, its `revision` is
+ * missing or its number of ids differs, and the additions are ignored.
+ */
 interface Base {
   readonly revision: string;
   readonly size: number;
@@ -51,7 +54,7 @@ export class ListCheckpoint {
     const head = read(HEAD_FIELD) as Head | null;
     if (head === null || head.revision !== revision || !Array.isArray(ids) || head.size !== ids.length) return whole;
     const added = Array.from({ length: head.additions }, (_, at) => read(HEAD_FIELD + String(at)) as Addition | null);
-    // A write of an earlier run, stuck in the network, may have replaced an addition.
+    // If a delayed write of an earlier run has replaced an addition, its ids are wrong, so only the whole checkpoint counts.
     if (added.some((addition) => addition?.revision !== revision)) return whole;
     return { ...head.fields, processed_ids: [ids, ...added.map((addition) => addition?.ids)].flat() };
   }

@@ -12,7 +12,10 @@ export class PauseChecks {
     this.#exactChecks = exactChecks;
   }
 
-  /** Slow items that run side by side can end within one interval, and the next must not start after a pause either. */
+  /**
+   * After a slow item, the loop always asks. Otherwise, if two slow items end within one interval, the item after the
+   * second could start although a pause was requested.
+   */
   noteItem(durationMs: number): void {
     this.#areItemsSlow = durationMs >= INTERVAL_MS;
   }

@@ -108,7 +108,8 @@ export async function processCursor<Item, Cursor, State>(
     const first = processed;
     let index = first;
     let after = resumePoint(source, saved);
-    // A query for unsent rows ignores the cursor, and so returns a row that has bounced in every page.
+    // If `read` ignores the cursor, as a query for unsent rows does, a row that could not be sent comes back in every
+    // page. The last page is remembered to recognize such a row.
     let lastPage = new Set<string>();
     for (;;) {
       const items = await source.read(after);

@@ -15,14 +15,17 @@ const SIGN_OF_TUPLE = /\[\["[^"]*", (?:null\]|\[\[")/u;
 
 export class SentResults {
   readonly #read: (tuple: ResultTuple) => ResultBase;
-  /** No backend has the outcome of an eager call. */
+  /** The result objects of eager calls. No backend has their outcomes, so they cannot be rebuilt from a tuple. */
   #eager: Map<string, ResultBase> | undefined;
 
   constructor(read: (tuple: ResultTuple) => ResultBase) {
     this.#read = read;
   }
 
-  /** Returns the mark for a value, or undefined if it contains no result object. @param text - the value's stored form */
+  /**
+   * Returns the mark for a value, or undefined if it contains no result object.
+   * @param text - the value's stored form
+   */
   markOf(value: unknown, text: string): Path[] | undefined {
     const paths = SIGN_OF_TUPLE.test(text) ? [...this.#pathsIn(value, loads(text), [])] : [];
     return paths.length === 0 ? undefined : paths;
@@ -33,7 +36,10 @@ export class SentResults {
     return mark.reduce((revived, path) => this.#reviveAt(revived, path), value);
   }
 
-  /** It follows the stored value, because the original may have cycles in parts that were left out. */
+  /**
+   * Yields the paths of result objects. It walks the stored value, because the original may have cycles in parts that
+   * were not stored.
+   */
   *#pathsIn(value: unknown, stored: unknown, path: Path): Generator<Path> {
     if (!isObject(value) || !isObject(stored)) return;
     if (value instanceof EagerResult) (this.#eager ??= new Map()).set(value.id, value);
@@ -44,7 +50,7 @@ export class SentResults {
   }
 
   #reviveAt(value: unknown, [key, ...rest]: Path): unknown {
-    // A worker that knows no marks may have stored another value since.
+    // A worker that knows no marks may have replaced the value and left the mark, so the tuple is checked.
     if (key === undefined) return isResultTuple(value) ? (this.#eager?.get(value[0][0]) ?? this.#read(value)) : value;
     if (isObject(value) && Object.hasOwn(value, key)) setOwn(value, key, this.#reviveAt(value[key], rest));
     return value;

@@ -1,7 +1,10 @@
 /** Saves a list or cursor after each item while its worker stops. A deploy may kill that worker at any time. */
 import { endOfTurn } from '../../../../util/async/turns.ts';
 
-/** A loop of quick items that saved each one might not finish in the time that it has left. */
+/**
+ * The share of its time that a loop may spend on these saves. If it saved each quick item, it might not finish in the
+ * time left.
+ */
 const MAX_SHARE_OF_TIME = 0.1;
 
 /** The worker's shutdown, as the loops of one run see it. */
@@ -40,7 +43,8 @@ export class ShutdownSaves {
   async saveIfDue(isAfterItem: boolean): Promise<void> {
     // The items that finish during one save share the next.
     await this.#loop.saved().catch(() => undefined);
-    // An item that is just ending is in the state already, but not yet among the finished ones. It would be counted twice.
+    // An item that is just ending has changed `state`, but is not marked as finished yet. If that were saved, the next
+    // run would count the item twice, so this waits for the mark.
     if (!isAfterItem) await endOfTurn();
     const needsWhole = !isAfterItem || this.#shutdown.isCold;
     if (!this.hasUnsavedItems && (this.isWhole || !needsWhole)) return;

@@ -108,7 +108,10 @@ function namesOf(steps: ReadonlyMap<string, Activity>): string[] {
   return [...steps.values()].flatMap(({ name, isOpen }) => (isOpen ? name : []));
 }
 
-/** An early value has come by the start of its wait, whatever Redis' clock says. Format 8 has no time for it. */
+/**
+ * Returns when a value arrived. One that was sent before its wait began is dated no later than that start, even if
+ * Redis' clock is ahead. Format 8 stores no time for such a value.
+ */
 function sentAt(arrivalMs: number | undefined, { sinceMs }: OpenWaitNote): number {
   if (arrivalMs === undefined) return sinceMs;
   return arrivalMs < 0 ? Math.min(-arrivalMs, sinceMs) : arrivalMs;

@@ -49,7 +49,7 @@ export class FunctionResults {
         encodeResult(name, value, onReduced),
       );
       const mark = this.#sent.markOf(value, text);
-      // The result is written with it, and meets the same error.
+      // The note shares its write with the result, so a failure is reported there.
       if (mark !== undefined || this.#journal.notes('sent').has(name))
         this.#journal.saveNote('sent', name, mark).catch(() => undefined);
       return text;

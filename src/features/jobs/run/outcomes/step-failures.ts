@@ -74,7 +74,7 @@ export class StepFailures {
 
   /** Call this before the work of a step or list. It is stored, because a later run may end before it has come this far. */
   noteStart(): Promise<unknown> | undefined {
-    // Clearing allocates, even if the set is empty.
+    // `clear()` allocates even for an empty set, so the size is checked first.
     if (this.#unhandled.size > 0) this.#unhandled.clear();
     if (this.#timedOut.size === 0) return undefined;
     const passed = (failure: StepFailure): StepFailure =>

@@ -30,7 +30,10 @@ export class StartGate implements Shutdown {
     return this.#aborted !== undefined;
   }
 
-  /** Returns undefined if the work may begin at once. @param point - the name of a step, or the path of an item */
+  /**
+   * Returns undefined if the work may begin at once.
+   * @param point - the name of a step, or the path of an item
+   */
   pass(point: string, activity: Activity): Promise<void> | undefined {
     if (this.isCold && !isInHook(this.#task)) return this.#hold(activity);
     return this.#runtime.pausesAt?.(point) === true ? this.#pausePoint() : undefined;
@@ -41,19 +44,22 @@ export class StartGate implements Shutdown {
     await Promise.all(Array.from(this.loops, (loop) => loop.saveIfDue(false)));
   }
 
-  /** Resolves when the finished work is saved, and the run only waits, as at this gate. */
+  /** Resolves when the finished work is saved, and the run's remaining code only waits, for example at this gate. */
   async close(): Promise<void> {
     const { signal } = partsOf(this.#task).controller;
-    // An abort has already made the running steps and items unfinished.
+    // After an abort, no running step or item can be stored as finished, so there is nothing to wait for.
     if (signal.aborted) return;
     this.#aborted = once(signal, 'abort');
-    // A suspension would park the held steps until some other wait has ended.
+    // If the run were suspended now, the steps held here would not start until some other wait had ended.
     this.#waits.stopSuspending();
     await this.saveLoops();
     await this.#waits.root.untilWaiting();
   }
 
-  /** Throws only after the abort. Until then, a `catch` that tests `task.signal` would take the shutdown for a bad row. */
+  /**
+   * Holds the work until the run is aborted, and then throws. If it threw earlier, a `catch` that tests
+   * `task.signal.aborted` would take the shutdown for a bad row, and skip that row.
+   */
   async #hold(activity: Activity): Promise<void> {
     activity.isBlocked = true;
     await this.#aborted;

@@ -56,7 +56,7 @@ export class Steps {
   readonly #starts = new Map<string, Start>();
   /** The waits that have failed before the handler awaited them. */
   readonly #unseenFailures = new Map<Activity, unknown>();
-  /** The content hashes of the items of each failed list, by its path. */
+  /** The content hashes of the items of each failed list, by its path, for the step's next attempt in this run. */
   readonly #seen = new Map<string, LoopSite['seen']>();
   readonly #beganAtMs = Date.now();
   #hasThrown = false;
@@ -123,8 +123,9 @@ export class Steps {
     const { location } = this.#root;
     location.block.hasParts = true;
     const activity = location.activity.open(work.kind, name);
-    // Behind a shared queue, the caller has the context of another run, and so of another tenant. The step enters its own
-    // run only now, because that foreign context is also how `location` tells that the caller is lost.
+    // If a queue shared by several runs has called this code, it has the async context of another run, and maybe of
+    // another tenant. So the step enters its own run. That must come after `location`, which recognizes a lost caller
+    // by the foreign context.
     const start = (): Promise<unknown> => this.#start(name, work, location, activity);
     const step = activity.track(runAsCurrent(this.#ports.task, start) as Promise<Result>);
     if (work.kind === 'step') return step;
@@ -175,7 +176,8 @@ export class Steps {
       },
     };
     const checkAndRun = async (): Promise<Result> => {
-      // A hook has no next run, and 1.x told the loops of a block apart by their order.
+      // Only their order tells two loops of a block apart, so a run that skips the first would give its position to the second.
+      // That cannot happen in a hook, which has no next run. A job that 1.x has begun may have stored several, and must go on.
       if (isSecond && !location.isLost && !isInHook(task) && !(await this.#ports.isBegunBy1x()))
         throw interrupting(parent, secondLoopError(kind));
       if (location.isLost || (beside !== undefined && (await this.#isBesideAnother(path, beside))))
@@ -185,7 +187,8 @@ export class Steps {
       return result;
     };
     parent.unfinishedLoops.set(activity, undefined);
-    // Beside other blocks, a queue may have started the loop of one in the context of another that is just returning.
+    // If other blocks are running, a queue may have started their loop in this block's context. This block would then
+    // be blamed for returning without it, so the loop is watched only if no other block could own it.
     if (this.#root.innermost === parent) parent.watchLoop(activity);
     const loop = activity.track(
       this.#runner.loop(checkAndRun).catch((error: unknown) => {
@@ -279,8 +282,9 @@ export class Steps {
   }
 
   /**
-   * A block that has returned does not await the code that still has its context, so that code may be another block's too.
-   * If the real block catches the interruption, it must not count as finished.
+   * Records an error in the caller's block. If the caller is lost, or its block has returned, it may really belong to
+   * another block. That block could catch the interruption and be stored as finished, so the interruption is also kept
+   * as a stray, which keeps the running blocks from finishing.
    */
   #noteThrown({ block, isLost }: Location, error: unknown): void {
     block.noteThrown(error);
@@ -288,7 +292,10 @@ export class Steps {
     if (isInterruption && (isLost || block.hasReturned) && !this.#hasThrown) this.#strays.add(error);
   }
 
-  /** Lost code that starts a loop is in the innermost running block, unless several run side by side. */
+  /**
+   * Returns the block of a new loop. If the caller is lost, that is the innermost running block. If several blocks run
+   * side by side, it stays unknown.
+   */
   #locateLoop(): Location {
     const root = this.#root;
     const { location, innermost } = root;
@@ -298,8 +305,9 @@ export class Steps {
   }
 
   /**
-   * A callback has the context of the code that has opened its connection. So if that is the handler, the lists of all
-   * steps land there. They pass for one list if each run reaches only one, but the step beside them differs.
+   * Returns true if an earlier run has started the loop at `path` while another step was running. A callback has the async
+   * context of the code that opened its connection. If the handler opened it, the lists that callbacks start for different
+   * steps all get one path. A run that replays the first step would then give that step's position to the second step's list.
    */
   async #isBesideAnother(path: string, beside: string): Promise<boolean> {
     const { journal } = this.#ports;

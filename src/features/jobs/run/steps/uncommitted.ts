@@ -28,13 +28,19 @@ export function watchSession<Db extends Session>(session: Db): Db {
   return session;
 }
 
-/** Call this before the function of a step or item, which must have no effect if its end could not be stored. */
+/**
+ * Call this before the function of a step or item. If an open resource will keep its end from being stored, this throws
+ * before the function has had any effect.
+ */
 export function refuseStart(task: TaskContext, block: Block): void {
   const open = uncommitted(task).find(({ handle }) => !sessions.has(handle as object));
   if (open !== undefined) throw interrupting(block, refusal(nameOf(block), open));
 }
 
-/** Call this before a step or item is stored as finished. A rollback will do, because it has undone only their own work. */
+/**
+ * Call this before a step or item is stored as finished. Its code must have ended the transaction. A rollback counts
+ * too, because it has undone only the work of that step or item.
+ */
 export function beforeFinish(task: TaskContext, block: Block): Promise<unknown> | undefined {
   const open = uncommitted(task);
   if (open.length === 0) return undefined;
@@ -44,7 +50,8 @@ export function beforeFinish(task: TaskContext, block: Block): Promise<unknown> 
       const session = each.handle as Session;
       if (sessions.get(session) === null) {
         if (!block.hasParts) throw interrupting(block, refusal(nameOf(block), each));
-        // The last item of its list has used up the commit. The code after that list may have written more, or nothing.
+        // The block's inner steps and items have committed their own work. Whether its code has written more since is
+        // not known, so this commits instead of refusing.
         await session.commit();
       }
       sessions.set(session, null);

@@ -61,7 +61,10 @@ export class Block {
   #unfinishedLoops: Map<Activity, unknown> | undefined;
   #failedSteps: Set<string> | undefined;
   #returned: Returned;
-  /** The loops after whose start this block's code has returned at once, whatever else awaits them. */
+  /**
+   * The loops after whose start this block has returned without any `await`. They count as forgotten even if a helper
+   * awaits them.
+   */
   #leftLoops: Set<Activity> | undefined;
   #interruption: unknown;
   #hasThrown = false;
@@ -181,13 +184,19 @@ export class Block {
     return (this.#returned = { value: work() }).value;
   }
 
-  /** Call this when the block's code starts a loop, to notice if it leaves that to a helper or a `then`. */
+  /**
+   * Call this when the block's code starts a loop. If the block returns at once while a helper or a `then` awaits the
+   * loop, `isAwaited` alone would not show that the loop was forgotten.
+   */
   watchLoop(loop: Activity): void {
     const returned = this.kind === 'handler' ? this.#ports.returnedByHandler : () => this.#returned;
     onImmediateReturn(returned, () => (this.#leftLoops ??= new Set()).add(loop));
   }
 
-  /** Call this when the block's code has returned. Nothing else would notice that the items of a forgotten list are missing. */
+  /**
+   * Call this when the block's code has returned. If it has not awaited a list or cursor, it would count as finished
+   * with items missing, so it is interrupted with an error.
+   */
   checkLoops(): void {
     for (const [loop, error] of this.#unfinishedLoops ?? []) {
       if (loop.isAwaited && this.#leftLoops?.has(loop) !== true) continue;

@@ -1,6 +1,7 @@
 /**
- * Tells a forgotten list from one that has lost a race. A helper that awaits a list looks the same in both cases, but code
- * cannot have raced it without an `await` of its own. Even a deadline that has already passed takes a microtask to win.
+ * Distinguishes a list that its block has forgotten to await from one that has lost a `Promise.race`. If the list runs in an
+ * async helper, that helper awaits it in both cases. But a block that races the helper needs an `await` of its own, which
+ * takes at least a microtask, even against a deadline that has passed. So a block that returns sooner has forgotten the list.
  */
 import { types } from 'node:util';
 import type { Returned } from '../../../../tasks/context/returned.ts';
@@ -12,7 +13,10 @@ export function onImmediateReturn(returned: () => Returned, onReturn: () => void
   void Promise.resolve().then(() => ifFulfilled(returned(), () => hadReturned || onReturn()));
 }
 
-/** The reaction to a promise that is already fulfilled comes before any later microtask. */
+/**
+ * Calls `react` if the function has succeeded by now. The callback of a promise that is already fulfilled runs before
+ * any microtask that is queued later.
+ */
 function ifFulfilled(returned: Returned, react: () => unknown): void {
   if (returned === undefined) return;
   const { value } = returned;

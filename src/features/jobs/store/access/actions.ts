@@ -95,7 +95,8 @@ export class JobActions {
     const { redis, encode } = this.#metas.writer();
     const { groupId, parentId } = message;
     const encoded = encode({ taskId: id, state: PAUSED, result: progress, groupId, parentId, traceback: null });
-    // A job can stay paused for longer than results are kept. The success of an earlier call stays, as in Celery.
+    // PAUSED gets no TTL, because a pause can last longer than results are kept. If an earlier call with this id has
+    // stored SUCCESS, that stays, as in Celery.
     const state = stateOf(job) === SUCCESS ? undefined : { ...encoded, expiresSeconds: 0 };
     const action = { ...this.#action(job, paused, 'paused'), state };
     const pairs = writeRecord({ ...fields, message: writeMessage(message), shelvedAt: now });
@@ -114,7 +115,7 @@ export class JobActions {
     const meta = metaOf(this.#keys, id, job.known);
     const isRepeated = record?.resumedAs === successor.id && successor.job === undefined;
     if ((record?.resumedAs ?? successor.id) !== successor.id || (isCancelled(meta) && !isRepeated)) return false;
-    // At a repeat, the job may have received its successor's outcome.
+    // If this call is a repeat, the successor may have ended, and given its outcome to this job. That status must stay.
     const isOpen = origin !== null && meta.completed_at == null;
     const resumed = isOpen
       ? withStatus(meta, origin, 'resumed', { resumed_as: successor.id, paused: false })
@@ -122,7 +123,10 @@ export class JobActions {
     return RESUME.run(this.#redis, this.#keys, this.#action(job, resumed, resumed ? 'resumed' : null), successor);
   }
 
-  /** Creates the job that runs a finished job again. @param givenId - that job's id, or the former id that the caller has used */
+  /**
+   * Creates the job that runs a finished job again.
+   * @param givenId - that job's id, or the former id that the caller has used
+   */
   restart(job: InspectedJob, next: NewJob, givenId: string): Promise<boolean> {
     return RESTART.run(this.#redis, this.#keys, this.#action(job, undefined, null), next, givenId);
   }

@@ -33,7 +33,7 @@ export class JobIndex {
   /** Adds jobs to the index, or updates the status under which they are indexed. */
   async put(entries: readonly IndexEntry[]): Promise<void> {
     if (entries.length > 0) await INDEX.run(this.#redis, this.#keys, entries);
-    // An imported job, or one whose entry was lost, may be suspended.
+    // A running job that is imported, or whose entry was lost, may be suspended, and then belongs in the sets of waits too.
     const running = entries.flatMap(({ id, status }) => (status === 'running' ? id : []));
     await new WaitIndex({ redis: this.#redis, keys: this.#keys }).sync(running);
   }

@@ -6,7 +6,10 @@ import { mergeMeta, type JobMeta } from '../format/meta.ts';
 import type { MetaTexts, SnapshotReply } from './transition-scripts.ts';
 
 export interface KnownJob extends MetaTexts {
-  /** The meta that this process has written, unless it has objects of the message, which a handler may change. */
+  /**
+   * The meta that this process has written. It is left out if it shares objects with the message, because the handler
+   * may change those.
+   */
   readonly written?: JobMeta | undefined;
   readonly startedAt: string | null;
   /** True if the record has a message, and not that of a call that has ended. */

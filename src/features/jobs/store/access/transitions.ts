@@ -134,7 +134,8 @@ export class JobTransitions {
       const reply = await START.run(this.#redis, this.#keys, change, runnerOf(), start);
       if (typeof reply === 'string') {
         const result = reply === 'blank' ? 'started' : (reply as StartResult);
-        // The read of the journal refuses a missing prefix, which must happen before the first step has an effect.
+        // A blank start skips the read of the journal. But that read is what refuses a missing `celeriac_job_prefix`
+        // before the first step has an effect, so such an app never gets a blank start.
         const isBlank = reply === 'blank' && this.#keys.settings.offeredPrefix === undefined;
         const after = result === 'started' ? afterWrite(current, running, change, startedAt, true) : current;
         return { result, known: after, problems, isBlank };
@@ -149,7 +150,8 @@ export class JobTransitions {
     return this.#withMeta(id, known, (current, meta) => {
       const change = changeOf(id, current, endedMeta(meta, ending), meta.forgotten === true ? null : ending.status);
       const write = (): Promise<Reply> => END.run(this.#redis, this.#keys, change, ending);
-      // A cancel changes the meta, so the first attempt need not wait for that reply.
+      // The first attempt does not wait to hear of a cancel. A cancel changes the meta, so the script would refuse that
+      // attempt anyway.
       if (current === known || ending.isCancelled === undefined) return write();
       return ending.isCancelled.then((isRefused) => (isRefused ? 'done' : write()));
     });

@@ -103,7 +103,10 @@ export class Progress {
     await this.#apply({ kind: 'clear' });
   }
 
-  /** Keeps a handler's own checkpoint from the next call with the same id and arguments, which would skip its rows. */
+  /**
+   * Marks a handler's own checkpoint as expired. If the next call with the same id and arguments loaded it, that call
+   * would skip rows.
+   */
   async expire(): Promise<void> {
     const text = await this.readCheckpoint();
     if (text !== null && !isEmptyCheckpoint(text)) await this.write(expiredCheckpoint(text), { drop: [VERSION_FIELD] });

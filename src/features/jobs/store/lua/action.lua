@@ -32,8 +32,8 @@ local function is_same_state() return state_version() == SEEN_STATE end
 
 local function is_unchanged() return is_same_job() and is_same_state() end
 
--- Like `is_unchanged`, but ignores the state of a run that has not marked its end, and so has stored no outcome. Compressed
--- progress changes the state's version with each report, which must not keep a busy job from being stopped.
+-- Like `is_unchanged`, but ignores the state while a run has not marked its end, because it then has no outcome. If results
+-- are compressed, each report of progress changes the state's version, so a busy job could otherwise never be stopped.
 local function is_current()
   if not is_same_job() then return false end
   local run = redis.pcall('HMGET', RECORD, 'instance', 'outcome')

@@ -2,7 +2,7 @@
 -- sets, which all begin with `prefix`. An *entry* is the position of seven arguments in ARGV: id, creation time, status, type,
 -- user, task ('' for none), and '1' for a cancelled job that may still run.
 
--- Most jobs leave one of the first two.
+-- `running` and `pending` come first, because a job that changes its status is usually removed from one of those sets.
 local STATUSES = { 'running', 'pending', 'scheduled', 'paused', 'resumed', 'completed', 'failed', 'cancelled' }
 local FILTERS = { 'type:', 'user:', 'task:' }
 

@@ -13,6 +13,6 @@ if ARGV[18] then
   keep_job(INDEX, ID)
 end
 redis.call('SET', FLAG, '1', 'EX', ARGV[17])
--- A state that has changed is that of a run, whose worker stores REVOKED when it has stopped.
+-- If the state has changed, a run is writing it. That run's worker stores REVOKED when it has stopped.
 if is_same_state() then write_state() end
 return 'done'

@@ -15,7 +15,8 @@ for i = 1, #KEYS, 5 do
   if type(length) == 'number' and length > max_extra_bytes then
     strings = redis.call('MGET', KEYS[i], KEYS[i + 1], KEYS[i + 2])
     local head = redis.call('GETRANGE', KEYS[i + 4], 0, max_extra_bytes - 1)
-    -- A task's value precedes its children. Unless they have begun, the head is useful only for the state.
+    -- A stored result has its value before `children`. If the head ends before that field, the value may be cut off, so
+    -- only the start with the state is returned.
     strings[4], strings[5] = string.find(head, 'children', 1, true) and head or string.sub(head, 1, 64), length
   else
     strings = redis.call('MGET', KEYS[i], KEYS[i + 1], KEYS[i + 2], KEYS[i + 4])

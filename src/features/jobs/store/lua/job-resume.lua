@@ -12,7 +12,7 @@
 local NEXT_META, NEXT_RECORD, NEXT_CHECKPOINT, NEXT_RESULTS = unpack(KEYS, 9, 12)
 local NEXT_ID, START, CREATES = ARGV[17], ARGV[18], ARGV[19]
 
--- The caller's own successor exists if this call is repeated after its reply was lost.
+-- If the reply to this call was lost, its repeat finds the successor with the caller's own meta, and succeeds.
 local existing = CREATES and redis.call('GET', NEXT_META)
 if existing then return existing == CREATES and 'done' or 'changed' end
 if not is_unchanged() then return 'changed' end
@@ -31,7 +31,7 @@ if redis.call('HSETNX', RECORD, 'resumed_as', NEXT_ID) == 1 then
 end
 redis.call('HSET', RECORD, 'resume_sent', '1')
 
--- A manager of 1.4.6 may have copied the progress to this id, and died before it created the job.
+-- A manager of 1.4.6 may have copied the progress to this id, and died before it created the job. A restart must not find it.
 if START == 'anew' then redis.call('DEL', NEXT_CHECKPOINT, NEXT_RESULTS) end
 -- A successor that has only steps has an empty checkpoint, and must keep the steps that it has finished since.
 if START == 'from progress' and not has_progress(NEXT_CHECKPOINT) and redis.call('EXISTS', NEXT_RESULTS) == 0 then

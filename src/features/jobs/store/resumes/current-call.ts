@@ -28,8 +28,8 @@ export function currentCallIfValid(store: JobStore, id: string): Promise<Message
 }
 
 /**
- * Returns true if a failed job has nothing stored because that is gone, so that a resume would repeat finished work. It is also
- * gone after `task.replace`, unless the journal names the replacement, which the resumed job then only sends.
+ * Returns true if a failed job's progress is gone, so that a resume would repeat finished work. That includes a job that
+ * has called `task.replace`, unless its journal names the replacement, because the resumed job then only sends that.
  */
 export async function hasLostProgress(store: JobStore, id: string): Promise<boolean> {
   const [note = null] = await readFields(store, id, [NOTE_PREFIXES.replacement + OF_RUN]);

@@ -1,6 +1,7 @@
 /**
- * Finds the failed steps that a resume would run again although the job has moved on from them. If `ship` fails and the handler
- * refunds the order, a resume would ship it. An alert in the same place is harmless, so only a person can decide.
+ * Finds the failed steps that a resume would run again although the job has moved on from them. If `ship` fails and the
+ * handler refunds the order, a resume would ship it. If the handler only sends an alert, the resume is harmless. The
+ * journal cannot tell these apart, so a person must decide.
  */
 import { JobConflictError, type HandledStep } from '../../../../errors.ts';
 import { loads } from '../../../../protocol/serializers/json.ts';
@@ -82,12 +83,15 @@ class FailedJournal {
       const next = steps.find((other) => this.#follows(other, step));
       return next === undefined ? [] : [{ step, next }];
     });
-    // A step that has failed because of one inside it needs no answer of its own.
+    // A step that has failed because of an inner one is not listed, so the operator permits only the inner step.
     const outer = new Set(found.flatMap(({ step }) => this.#around(step)));
     return found.flatMap(({ step, next }) => (outer.has(step.name) ? [] : { step: step.name, followedBy: next.name }));
   }
 
-  /** A sleep has no effect. After a retry of the job, the steps around and inside the failed one have started later too. */
+  /**
+   * Returns true if the handler has started `next` after the failure, and so may have reacted to it. A sleep does not count,
+   * because it has no effect. Nor do the steps around and inside the failed one, which start again at a retry of the job.
+   */
   #follows(next: StepRecord, failed: StepRecord): boolean {
     if (next === failed || next.kind === 'sleep') return false;
     if ((next.firstFailure?.after ?? startOf(next)) < (failureOrder(failed) ?? Infinity)) return false;
