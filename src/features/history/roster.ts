@@ -43,7 +43,7 @@ export interface WorkerProcess {
   readonly pid: number;
   status: 'online' | Departure;
   language: 'node' | 'python' | null;
-  /** When the process came online, on its own clock, so that it can be compared with the times of its events. */
+  /** When the process began to take messages, on its own clock, so that it can be compared with its events. */
   fromMs: number;
   /** When the process started according to its uptime, on the manager's clock. Null if it has never replied. */
   startedMs: number | null;

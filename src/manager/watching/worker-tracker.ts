@@ -124,11 +124,11 @@ export class WorkerTracker {
     // has then usually processed tasks.
     const mayBeNew = isStart || (known !== undefined && (known.status !== 'online' || !this.#isObserved(known)));
     const isKnown = !mayBeNew || (isSame(known, identity) ?? (!isStart || Number(processed) > 0));
-    const process = this.#processOf({ name, pid }, isKnown, isStart ? eventTimeMs(event) : null);
+    const process = this.#processOf({ name, pid }, isKnown, isStart ? consumingSinceMs(event) : null);
     if (identity !== undefined) noteStart(process, identity);
     // A process that was known only from a reply had its start on the manager's clock.
     if (process.heartbeatSeconds === null && process.startedMs !== null) {
-      process.fromMs = eventTimeMs(event) - (isStart ? 0 : atMs - process.startedMs + 1000);
+      process.fromMs = isStart ? consumingSinceMs(event) : eventTimeMs(event) - (atMs - process.startedMs + 1000);
       this.processes.sort((a, b) => a.fromMs - b.fromMs);
     }
     if (typeof software === 'string') process.language = software === 'celeriac' ? 'node' : 'python';
@@ -222,6 +222,13 @@ export class WorkerTracker {
   #latest(name: string, pid: number): WorkerProcess | undefined {
     return this.processes.findLast((process) => process.name === name && process.pid === pid);
   }
+}
+
+/** Returns the earliest time of a task event of the process that has sent this `worker-online`. */
+function consumingSinceMs(event: ReceivedEvent): number {
+  const { timestamp, celeriac_consuming_since: since } = event;
+  const leadSeconds = typeof since === 'number' && since > 0 ? Math.max(0, timestamp - since) : 0;
+  return eventTimeMs(event) - Math.round(leadSeconds * 1000);
 }
 
 function noteStart(process: WorkerProcess, { startedMs, replyMs }: Identity): void {

@@ -8,6 +8,7 @@
  */
 import { loadavg } from 'node:os';
 import type { EventDispatcher } from '../../events/dispatcher.ts';
+import type { EventFields } from '../../events/event.ts';
 import { SOFTWARE } from './software.ts';
 import type { WorkerState } from '../request/state.ts';
 import { setInterval } from '../../util/async/timers.ts';
@@ -46,10 +47,14 @@ export class Heart {
     this.#options = options;
   }
 
-  start(): void {
+  /**
+   * Differs from Celery: a worker takes messages before it is online. So the event says since when, or a manager would
+   * attribute its first tasks to an earlier process with the same name.
+   */
+  start(consumingSinceMs: number): void {
     const { events, intervalSeconds } = this.#options;
     if (!events.isEnabled) return;
-    this.#beat('worker-online');
+    this.#beat('worker-online', { celeriac_consuming_since: consumingSinceMs / 1000 });
     this.#tickedAt = performance.now();
     this.#timer = setInterval(() => this.#tick(), intervalSeconds * 1000);
   }
@@ -76,7 +81,7 @@ export class Heart {
     if (this.#ticksLeft <= 0 || isLate) this.#beat('worker-heartbeat');
   }
 
-  #beat(type: string): void {
+  #beat(type: string, fields?: EventFields): void {
     const { events, intervalSeconds, others, state, beforeSending } = this.#options;
     beforeSending();
     this.#ticksLeft = Math.max(1, Math.ceil((others?.() ?? 0) / MAX_HEARTBEATS_PER_SECOND / intervalSeconds));
@@ -87,6 +92,7 @@ export class Heart {
       loadavg: loadavg().map((load) => Math.round(load * 100) / 100),
       ...SOFTWARE,
       ...(state.blockedBy !== undefined && { celeriac_blocked_by: state.blockedBy }),
+      ...fields,
     });
   }
 }

@@ -14,11 +14,12 @@ function world({ software = 'py-celery', isSolo = false, hasHeartbeats = true } 
   const lag = { redis: 0, reply: 0, clock: 0 };
   const latency = new RedisLatency();
   let tracker = new WorkerTracker([], state.now * 1000, latency);
+  const extraFields: Record<string, unknown> = {};
   const round = (...types: string[]): void => {
     const nowMs = (state.now += 1) * 1000;
     const fields = { hostname: 'w', pid: 1, freq: 2, active: 0, sw_ident: software, local_received: state.now };
     const events = types.map(
-      (type) => ({ type, ...fields, timestamp: state.now + lag.clock }) as unknown as ReceivedEvent,
+      (type) => ({ type, ...fields, ...extraFields, timestamp: state.now + lag.clock }) as unknown as ReceivedEvent,
     );
     const isAsked = tracker.namesToAsk(events, state, nowMs).includes('w');
     const identity = {
@@ -40,7 +41,7 @@ function world({ software = 'py-celery', isSolo = false, hasHeartbeats = true } 
     tracker = new WorkerTracker(structuredClone(tracker.processes), (state.now += downSeconds) * 1000);
   };
   expect(statusesAfter(20)).toEqual(['online']);
-  return { state, lag, round, statusesAfter, restartManager, processes: () => tracker.processes };
+  return { state, lag, extraFields, round, statusesAfter, restartManager, processes: () => tracker.processes };
 }
 
 const lease = (isAlive: boolean): Member[] => [{ node: 'w', liveness: isAlive ? 'alive' : 'dead' } as Member];
@@ -200,6 +201,27 @@ test('a worker restart with the same pid is distinguished from a reconnect', () 
   state.startedAt = state.now;
   round('worker-offline', 'worker-online');
   expect(statusesAfter(30)).toEqual(['lost', 'stopped', 'online']);
+});
+
+test.each([
+  ['answers', true, 0],
+  ['dies before it answers', false, 0],
+  ['has a clock that is behind', true, -20],
+])('the tasks before `worker-online` belong to a restarted worker that %s, once it consumes', (_, isUp, clock) => {
+  const { state, lag, extraFields, round, processes } = world({ software: 'celeriac' });
+  const sinceMs = (state.now + clock) * 1000 + 700;
+  Object.assign(state, { startedAt: state.now, isUp });
+  [lag.clock, extraFields['celeriac_consuming_since']] = [clock, sinceMs / 1000];
+  round('worker-online');
+  const senders = [sinceMs - 1, sinceMs].map((atMs) => senderOf(processes(), { worker: 'w', atMs })?.status);
+  expect(senders).toEqual(['lost', 'online']);
+});
+
+test.each([undefined, 'soon', -1, 1e300])('a worker that consumes since %p begins with its event', (since) => {
+  const { state, extraFields, round, processes } = world();
+  [state.startedAt, extraFields['celeriac_consuming_since']] = [state.now, since];
+  round('worker-online');
+  expect(processes()[1]?.fromMs).toBe(state.now * 1000);
 });
 
 test('a worker that exits while no manager runs is marked gone, not lost', () => {

@@ -17,7 +17,7 @@ function beating(options: Partial<HeartOptions>): number[] {
     },
   } as unknown as EventDispatcher;
   const state = new WorkerState(resolveConfig({}));
-  new Heart({ events, intervalSeconds: 2, state, beforeSending: () => undefined, ...options }).start();
+  new Heart({ events, intervalSeconds: 2, state, beforeSending: () => undefined, ...options }).start(Date.now());
   return sent;
 }
 
