@@ -4,6 +4,7 @@ import type { Envelope } from '../../../src/protocol/envelope.ts';
 import {
   isProtocol1Body,
   isTaskMessage,
+  joinedHeaders,
   liftProtocol1,
   readHeaders,
   readTaskBody,
@@ -14,6 +15,13 @@ function message(headers: Record<string, unknown>): Envelope {
   return { body: '', contentType: null, contentEncoding: null, headers, properties: {} };
 }
 const task = (headers: Record<string, unknown>): Envelope => message({ task: 't', id: 'i', ...headers });
+
+test('nested headers are joined with the others, which take precedence', () => {
+  const text = '{"a":1,"headers":{"a":2,"b":3},"__proto__":{"c":4}}';
+  const custom = JSON.parse(text) as Record<string, unknown>;
+  expect(JSON.stringify(joinedHeaders(custom))).toBe('{"a":1,"b":3,"__proto__":{"c":4}}');
+  expect(JSON.stringify(custom)).toBe(text);
+});
 
 describe('the headers of a task', () => {
   test('require only task and id', () => {
