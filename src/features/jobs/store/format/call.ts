@@ -3,7 +3,7 @@
  * corrected call may reuse one. So a call is a hash of its task, arguments and scope. A retry or a resume may change
  * those, and carries the hash of the first attempt in a header.
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { Config } from '../../../../config/config.ts';
 import { argumentsWithoutJob } from '../../../../protocol/job-message.ts';
 import { CALL_HEADER } from '../../../../protocol/origin.ts';
@@ -47,7 +47,7 @@ export function hashOf(config: ScopeConfig, { task, args, kwargs, headers }: Cal
 
 /** Returns the hash of values that have come in a message. */
 export function digestOf(values: readonly unknown[]): string {
-  return createHash('sha256').update(textOf(values)).digest('hex').slice(0, HASH_LENGTH);
+  return hash('sha256', textOf(values), 'hex').slice(0, HASH_LENGTH);
 }
 
 /** Reads a call from its message. The decoded arguments of a run do not serve, because its handler may have changed them. */
