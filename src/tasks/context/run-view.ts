@@ -80,7 +80,7 @@ function runOfView(own: TaskContext): TaskContext {
     return isLate(own) || sharingRuns.has(own) ? current : own;
   throw new IllegalStateError(
     `task "${own.name}": this was read in the async context of another run, and ${NO_TENANT}. ` +
-      'For a shared queue, write const { task } = this before the queued function. In a callback that all runs share, use currentTask()',
+      'Bind each function for a shared queue with AsyncResource.bind(). In a callback that all runs share, also use currentTask()',
   );
 }
 
