@@ -200,7 +200,9 @@ function badBodies(): BadMessage[] {
       { headers: { compression: 'application/x-gzip' }, bodyBytes: bomb() },
       /more than 100000000 bytes|over .*100000000/,
     ),
-    body('JSON nested 100,000 deep', { bodyText: '['.repeat(100_000) + ']'.repeat(100_000) }, /nested/),
+    body('JSON nested 100,000 deep', { bodyText: '['.repeat(100_000) + ']'.repeat(100_000) }, /nested/, {
+      answered: 'b-JSON-nested-100-000-deep',
+    }),
     shape('null'),
     shape('"x"'),
     shape('[]'),

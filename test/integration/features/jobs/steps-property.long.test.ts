@@ -4,7 +4,7 @@
  */
 import { expect, test } from '@jest/globals';
 import { join } from 'node:path';
-import { Celeriac, JobManager } from '../../../../src/index.ts';
+import { Celeriac, JobConflictError, JobManager } from '../../../../src/index.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
@@ -44,6 +44,14 @@ function itemsOf({ kind, parts }: Part, path = 'r'): string[] {
 function resultOf({ kind, parts }: Part, path = 'r'): unknown {
   if (kind === 'item') return path;
   return kind === 'cursor' ? parts.length : parts.map((part, i) => resultOf(part, `${path}.${i}`));
+}
+
+/** If a parallel branch happens to start a step after another has failed, the resume needs permission to repeat that one. */
+function resume(manager: JobManager, id: string): Promise<string> {
+  return manager.resumeJob(id).catch((error: unknown) => {
+    if (!(error instanceof JobConflictError) || error.handledSteps.length === 0) throw error;
+    return manager.resumeJob(id, { repeat: error.handledSteps.map(({ step }) => step) });
+  });
 }
 
 test(`each item of a job runs at least once, and no stored step runs again (seed ${seed})`, async () => {
@@ -90,7 +98,7 @@ test(`each item of a job runs at least once, and no stored step runs again (seed
       if (status === 'failed') expect(error?.message).toBe('refused');
       if (status === 'failed' || status === 'paused') {
         interruptions.add(status);
-        job.id = await manager.resumeJob(job.id);
+        job.id = await resume(manager, job.id);
       }
       if (status !== 'completed') continue;
       open.delete(job);
