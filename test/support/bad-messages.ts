@@ -6,8 +6,10 @@ export interface BadMessage {
   readonly raw: string | Buffer;
   /** Matches the line that the worker logs for it. */
   readonly reason: RegExp;
-  /** The task id under which Celery stores a failure. Absent if no result is stored. */
+  /** The task id under which a failure is stored. Absent if no result is stored. */
   readonly answered?: string;
+  /** Set if Celery stores no such failure. */
+  readonly differsFromCelery?: true;
 }
 
 interface Parts {
@@ -202,6 +204,7 @@ function badBodies(): BadMessage[] {
     ),
     body('JSON nested 100,000 deep', { bodyText: '['.repeat(100_000) + ']'.repeat(100_000) }, /nested/, {
       answered: 'b-JSON-nested-100-000-deep',
+      differsFromCelery: true,
     }),
     shape('null'),
     shape('"x"'),

@@ -165,7 +165,7 @@ test.each([
   class Own extends TaskHandler {
     run(): Promise<unknown> {
       queued += 1;
-      return queue(async () => this.request.headers['Tenant']).catch((error: Error) => error.name);
+      return queue(async () => this.request.headers['Tenant']).catch((error: unknown) => (error as Error).name);
     }
   }
   const own = app.task('own', Own);

@@ -25,7 +25,14 @@ beforeAll(async () => {
       taskQueues: [{ name: 'celery', bindings }],
       taskRoutes: [routeByTenant],
       workerPoolRestarts: true,
-      beatSchedule: { sync: { task: 'sync', schedule: 60, args: [10n, new Date(Number.NaN)] } },
+      beatSchedule: {
+        sync: {
+          task: 'sync',
+          schedule: 60,
+          args: [10n, new Date(Number.NaN)],
+          kwargs: { values: [10n, new Date(Number.NaN)] },
+        },
+      },
     }),
   );
   app.configure({ logger: keepingLogger(lines), env: {} });
@@ -43,7 +50,9 @@ test('conf shows a function by its name', async () => {
 
 test('conf and report show a big integer and an invalid date', async () => {
   expect(await ask('conf')).toMatchObject({ beat_schedule: { sync: { args: ['10', null] } } });
-  expect(await ask('report')).toEqual({ ok: expect.stringContaining('"args":["10",null]') });
+  expect(await ask('report')).toEqual({
+    ok: expect.stringContaining('"args":"********","kwargs":{"values":["10",null]}'),
+  });
 });
 
 test('active_queues lists each binding of a queue with its exchange', async () => {

@@ -128,7 +128,7 @@ describe('compared with a Python worker', () => {
     await startPythonWorker({ broker: other });
   });
 
-  const answered = badMessages().filter((bad) => bad.answered !== undefined);
+  const answered = badMessages().filter((bad) => bad.answered !== undefined && !bad.differsFromCelery);
   const cases = [
     ...answered.map(({ what, raw, answered: id }) => ({ what, raw: raw as string, id: id as string })),
     ...oddMessages(),
