@@ -18,7 +18,7 @@ type ListedTask = Pick<TaskRecord, 'id' | 'state' | 'atMs'>;
 
 export class ContinuedJobs {
   readonly #ports: () => OperationsPorts;
-  /** What became of each failed job, by its failure. Only the jobs that are still failed are read again. */
+  /** The fate of each failed job, by its failure. Only the jobs that are still failed are read again. */
   readonly #fates = new Map<string, Fate>();
 
   constructor(ports: () => OperationsPorts) {
