@@ -57,6 +57,18 @@ function table(head, lines) {
   return [write(head), rule, ...lines.map(write)].join('\n');
 }
 
+const figure = (name, digits) => (row) => number(row[name], digits);
+
+/**
+ * Returns a title and a table, or nothing if there are no rows.
+ * @param columns - maps each heading to the function that formats a row's cell
+ */
+function medians(subject, rounds, rows, columns) {
+  if (rows.length === 0) return [];
+  const lines = rows.map((row) => Object.values(columns).map((cellOf) => cellOf(row)));
+  return [`${subject}, medians of ${rounds} round(s):`, table(Object.keys(columns), lines)];
+}
+
 /** @returns {string} markdown */
 export function markdown(report) {
   const { machine, options, traffic, rows, flat, kinds, sending, jobs, distant, reads, light, idle, goals } = report;
@@ -103,77 +115,43 @@ export function markdown(report) {
   ];
   if (rows.length > 0) parts.push(...contenders);
   for (const row of rows) for (const wrong of row.wrong) parts.push(`(!) ${row.label}: ${wrong.replaceAll('\n', ' ')}`);
-  if (sending.length > 0) {
-    parts.push(
-      `Sending realistic arguments, medians of ${options.rounds} round(s):`,
-      table(
-        ['sender', 'tasks/s', 'CPU us/task', '± %'],
-        sending.map((row) => [
-          labelOf(row),
-          number(row.tasksPerSecond),
-          number(row.cpuMicroseconds),
-          number(row.cpuSpreadPercent),
-        ]),
-      ),
-    );
-  }
-  if (jobs.length > 0) {
-    parts.push(
-      `Jobs that do nothing, medians of ${options.rounds} round(s):`,
-      table(
-        ['kind, contender', 'jobs/s', 'CPU us/job', '± %', 'server us/job'],
-        jobs.map((row) => [
-          labelOf(row),
-          number(row.tasksPerSecond),
-          number(row.cpuMicroseconds),
-          number(row.cpuSpreadPercent),
-          number(row.redisMicroseconds),
-        ]),
-      ),
-      ...describePersistence(jobs),
-    );
-  }
-  if (loops.length > 0) {
-    parts.push(
-      `Items that do nothing, medians of ${options.rounds} round(s):`,
-      table(
-        ['kind, contender', 'items/s', 'CPU us/item', '± %', 'Redis us/item', 'bytes written/item'],
-        loops.map((row) => [
-          labelOf(row),
-          number(row.tasksPerSecond),
-          number(row.cpuMicroseconds, 1),
-          number(row.cpuSpreadPercent),
-          number(row.redisMicroseconds, 1),
-          number(row.receivedBytes),
-        ]),
-      ),
-    );
-  }
-  if (bulk.length > 0) {
-    parts.push(
-      `Actions on many items, medians of ${options.rounds} round(s):`,
-      table(
-        ['action, contender', 'items/s', 'CPU us/item', 'Redis us/item', 'commands/item', 'bytes read/item'],
-        bulk.map((row) => [
-          labelOf(row),
-          number(row.tasksPerSecond),
-          number(row.cpuMicroseconds),
-          number(row.redisMicroseconds),
-          number(row.commands, 1),
-          number(row.sentBytes),
-        ]),
-      ),
-    );
-  }
-  if (distant.length > 0) {
-    parts.push(
-      `With Redis ${options.latency} ms away, medians of ${options.rounds} round(s):`,
-      table(
-        ['kind, contender', 'tasks/s', 'round trips'],
-        distant.map((row) => [labelOf(row), number(row.tasksPerSecond), number(row.roundTrips, 1)]),
-      ),
-    );
-  }
+  parts.push(
+    ...medians('Sending realistic arguments', options.rounds, sending, {
+      sender: labelOf,
+      'tasks/s': figure('tasksPerSecond'),
+      'CPU us/task': figure('cpuMicroseconds'),
+      '± %': figure('cpuSpreadPercent'),
+    }),
+    ...medians('Jobs that do nothing', options.rounds, jobs, {
+      'kind, contender': labelOf,
+      'jobs/s': figure('tasksPerSecond'),
+      'CPU us/job': figure('cpuMicroseconds'),
+      '± %': figure('cpuSpreadPercent'),
+      'server us/job': figure('redisMicroseconds'),
+    }),
+    ...describePersistence(jobs),
+    ...medians('Items that do nothing', options.rounds, loops, {
+      'kind, contender': labelOf,
+      'items/s': figure('tasksPerSecond'),
+      'CPU us/item': figure('cpuMicroseconds', 1),
+      '± %': figure('cpuSpreadPercent'),
+      'Redis us/item': figure('redisMicroseconds', 1),
+      'bytes written/item': figure('receivedBytes'),
+    }),
+    ...medians('Actions on many items', options.rounds, bulk, {
+      'action, contender': labelOf,
+      'items/s': figure('tasksPerSecond'),
+      'CPU us/item': figure('cpuMicroseconds'),
+      'Redis us/item': figure('redisMicroseconds'),
+      'commands/item': figure('commands', 1),
+      'bytes read/item': figure('sentBytes'),
+    }),
+    ...medians(`With Redis ${options.latency} ms away`, options.rounds, distant, {
+      'kind, contender': labelOf,
+      'tasks/s': figure('tasksPerSecond'),
+      'round trips': figure('roundTrips', 1),
+    }),
+  );
   if (flat.length > 0) {
     parts.push(
       'celeriac async -c 100, cost per task of add(x, y) by queue length:',
