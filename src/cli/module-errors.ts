@@ -10,7 +10,7 @@ const LOADER_FRAME = /node_modules[/\\](?:celeriac|esbuild|tsx)[/\\]/u;
  * package throws while it is imported, returns that package's frames, or else an empty string.
  */
 export function userStackFrames({ stack = '' }: Error): string {
-  // This is no constant of the module, because a client's CommonJS bundle may load it, and has no `import.meta`.
+  // Computed here and not on import, because a client's CommonJS bundle may load this module, and has no `import.meta`.
   const packageUrl = new URL('..', import.meta.url);
   // A frame has either a path or a URL, in which characters such as spaces are escaped.
   const ownLocations = [packageUrl.href, fileURLToPath(packageUrl)];

@@ -38,7 +38,8 @@ export function parseEnvText(text: string): ParsedEnv {
       else
         warnings.push(`${location}: the value of ${name} has no closing quote at its end, so it includes its quotes`);
     }
-    // dotenv differs from the shell in these two escapes, as in "{\"a\": 1}" and "C:\certs\root.pem".
+    // Follow the shell where dotenv differs: `\"` is a quote, as in "{\"a\": 1}", and `\r` is not a carriage return, as
+    // in "C:\certs\root.pem".
     variables.set(name, quote === '"' ? value.replaceAll('\\"', '"').replaceAll('\r', '\\r') : value);
   }
   return { variables, warnings };

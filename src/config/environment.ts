@@ -86,7 +86,8 @@ export function readEnvironment(env: Environment, warnings: string[]): Values {
     if (isServiceLink(variable, given)) continue;
     const name = BY_VARIABLE.get(variable);
     const text = name !== undefined && mayHaveHash(name) ? cleanEnvValue(given, true) : cleanEnvValue(given);
-    // Treat an empty variable as unset, as Celery does. But the empty prefix of jobs is a choice.
+    // Treat an empty variable as unset, as Celery does. The exception is the prefix of jobs, where it means "no
+    // prefix".
     if (text === '' && name === 'celeriac_job_prefix') values.set(name, text);
     if (text === '') continue;
     if (name === undefined) {

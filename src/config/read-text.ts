@@ -1,6 +1,6 @@
 /**
- * Turns the bytes of a file into text with the Encoding Standard's "decode": UTF-8, or UTF-16 if a byte order mark says
- * so. No other encoding is guessed.
+ * Decodes the bytes of a file as the Encoding Standard's "decode" does: as UTF-8, or as UTF-16 if a byte order mark
+ * says so. No other encoding is guessed.
  */
 import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
@@ -17,7 +17,8 @@ export function readText(file: string): string {
 /** Returns the decoded string, or the number of the first line that cannot be decoded. */
 export function decodeText(bytes: Buffer): string | { readonly invalidLine: number } {
   const text = decodeSecret(bytes);
-  // An invalid byte becomes U+FFFD, which valid UTF-8 may contain too. UTF-16 without its mark gives NULs.
+  // An invalid byte becomes U+FFFD. Valid UTF-8 may contain that character too, so it counts only if the bytes are
+  // invalid. A NUL always counts, because it indicates UTF-16 without a byte order mark.
   const at = text.search(isUtf8(bytes) ? /\0/u : /[\0\uFFFD]/u);
   return at === -1 ? text : { invalidLine: text.slice(0, at).split('\n').length };
 }

@@ -77,11 +77,11 @@ export function timelineOf(
 }
 
 /**
- * Returns about `size` rows, in their order: the steps at which the job has failed or stands, then the latest ones, each
- * with the steps around it.
+ * Returns about `size` rows in their original order, each with its enclosing steps. It prefers the steps at which the
+ * job has failed or is now, and then the latest ones.
  */
 export function shortened(rows: readonly StepRow[], size: number, status: Job['status']): StepRow[] {
-  // A job that goes on has caught the errors of its failed steps.
+  // Failed steps rank first only if the job has failed. Otherwise it has caught their errors, so open steps rank first.
   const rank = ({ state }: StepRow): number =>
     state === 'completed' ? 2 : Number((state === 'failed') !== (status === 'failed'));
   const kept = new Set<StepRow>();

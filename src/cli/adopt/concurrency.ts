@@ -7,13 +7,15 @@ import type { Adoption } from './settings.ts';
 
 const SETTING = 'worker_concurrency';
 
-/** Adds Python's concurrency to the settings of a new folder. Any other keeps the value that it has, or its lack of one. */
+/**
+ * Adds Python's concurrency to the settings of a new folder. An existing folder keeps its value, or stays without one.
+ */
 export function withConcurrency(adoption: Adoption, folder: AdoptedFolder): Adoption {
   const isNew = !folder.has('adopt.lock') || !folder.has('settings.json');
   // The first value is in the .new file if the folder had a settings.json of its own.
   const earlier = { ...folder.readJson('settings.json.new'), ...folder.readJson('settings.json') };
   if (!(SETTING in earlier) && !isNew) return adoption;
   const value = SETTING in earlier ? earlier[SETTING] : adoption.concurrency;
-  // First, so that no other line of the file depends on it for a comma.
+  // The setting comes first, so that adding or removing it changes no comma on another line of the file.
   return { ...adoption, settings: { [SETTING]: value, ...adoption.settings } };
 }

@@ -19,15 +19,15 @@ export function spellOutNone(settings: Options, name = SETTING): Options {
 }
 
 /**
- * Returns the adoption as it is written, with a note if the check is off. The hashes for `--check` are taken without this
- * step, because it depends on the present settings.json.
+ * Returns the adoption to write, with a note if the certificate check is off. The hashes for `--check` are taken before
+ * this change, because it depends on the present settings.json.
  *
- * @param earlier - the present settings.json. It keeps its null, because its workers check, and must not stop doing so.
+ * @param earlier - the present settings.json. A null in it is kept, because its workers already check certificates.
  */
 export function withExplicitTls(adoption: Adoption, earlier: Options): Adoption {
   if (hasNone(earlier[SETTING])) return adoption;
   const settings = spellOutNone(adoption.settings);
-  // With the password of a key, the setting is in a variable.
+  // If the setting contains the password of a key, it is in a variable instead of settings.json.
   const variables = spellOutNone(adoption.variables, environmentVariable(SETTING));
   if (settings === adoption.settings && variables === adoption.variables) return adoption;
   const findings: Adoption['findings'] = [...adoption.findings, { kind: 'tls', subject: SETTING, details: [] }];

@@ -1,4 +1,4 @@
-/** Adds the settings of jobs. They are no part of the Python app, so `--check` does not compare them. */
+/** Adds the settings of jobs. They are not part of the Python app, so `--check` does not compare them. */
 import { environmentVariable, type SettingName } from '../../config/table.ts';
 import { globalPrefixOf } from '../../features/jobs/store/format/job-prefix.ts';
 import { CHECKPOINT_KEYWORDS } from '../../protocol/job-message.ts';
@@ -14,7 +14,8 @@ export function withJobSettings(adoption: Adoption, earlier: Options): Adoption 
   const { variables, tasks, findings } = adoption;
   const keywords = tasks.flatMap(({ name: task, parameters, isBound }) => {
     const keyword = CHECKPOINT_KEYWORDS.find((each) => parameters.some(({ name }) => name === each));
-    // A bound task may save a checkpoint under its own id. Without an entry, its resume would bring it `resume_from`.
+    // A bound task may save a checkpoint under its own id. A resume would then pass `resume_from`, which a task without
+    // `**kwargs` rejects, so it gets an entry of null.
     const refusesAny = isBound && !parameters.some(({ kind }) => kind === 'kwargs');
     return keyword === undefined && !refusesAny ? [] : [[task, keyword ?? null] as const];
   });

@@ -36,7 +36,8 @@ export function findMovedTasks(
   );
   const taken = new Set(defined.values());
   const fileOf = (name: string, { fileName }: Skeleton): string | undefined => {
-    // By content first: the user may have renamed a file, and a skeleton's name changes when another task has its suffix.
+    // Search by content first, because the user may have renamed the file, and a skeleton's file name changes when
+    // another task's name gets the same suffix.
     if (defined.has(name)) return defined.get(name);
     const last = recorded[name]?.file;
     if (last !== undefined && modules.has(last) && !taken.has(last)) return last;

@@ -34,7 +34,7 @@ function workerCommands(folder: AdoptedFolder): [where: string, command: string]
     return /\bceleriac\b.* (?:worker|dev)\b/u.test(script) ? [[`the script "${name}" in package.json`, script]] : [];
   });
   const dockerfile = folder.read('Dockerfile').replace(/^\s*#.*/gmu, '');
-  // Without a command of its own, it has that of celeriac's image.
+  // A Dockerfile without its own command inherits that of celeriac's image, which starts a worker.
   const startsWorker =
     /^FROM celeriac\b/mu.test(dockerfile) && !/^(?:CMD|ENTRYPOINT)\b(?!.*\bceleriac\b)/mu.test(dockerfile);
   return startsWorker ? [...commands, ['the Dockerfile', dockerfile]] : commands;

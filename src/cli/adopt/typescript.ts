@@ -91,7 +91,7 @@ export function remoteTasksModule(described: readonly PythonTask[], appFile: str
 export function exportNames(tasks: readonly PythonTask[]): Map<string, string> {
   const suffixName = (name: string, parts: number): string =>
     identifier(name.split('.').slice(-parts).join('_'), 'Task');
-  // By the number of parts, how many tasks have each suffix.
+  // Caches how many tasks have each suffix, keyed by the suffix's number of parts.
   const counts = new Map<number, Map<string, number>>();
   const countsFor = (parts: number): Map<string, number> => {
     const known = counts.get(parts);

@@ -17,12 +17,12 @@ const sent = (type: string): string => type.replace(PLACEHOLDER, (text) => SENT_
 const received = (type: string): string =>
   type.replace(PLACEHOLDER, (text, name?: string) => (name === undefined ? text : 'string'));
 
-/** Returns the task with the types of a program that calls it. */
+/** Returns the task with the types that its caller uses. */
 export function asCalled(task: PythonTask): PythonTask {
   return withTypes(task, sent, received);
 }
 
-/** Returns the task with the types of a handler that replaces it. */
+/** Returns the task with the types that its TypeScript handler uses. */
 export function asHandled(task: PythonTask): PythonTask {
   return withTypes(task, received, sent);
 }

@@ -109,7 +109,7 @@ async function openProject(source: AppSource): Promise<CommandApp | undefined> {
     return await open({ ...source, spec });
   } catch (error) {
     const { message, cause } = error as Error;
-    // The app is sound, and may name another broker than the default.
+    // An app that uses another version of celeriac may name its own broker, so do not fall back to the default one.
     if (cause instanceof OtherVersionError) throw error;
     warn(`warning: ${spec} is not used, so the default settings apply: ${message.replace(/^Error: /u, '')}`);
     return undefined;
@@ -123,7 +123,7 @@ async function open(source: AppSource): Promise<CommandApp> {
 }
 
 async function opened(source: AppSource): Promise<SourcedApp> {
-  // A circle of imports with a top-level await never finishes. Node.js would then exit without saying why.
+  // An import cycle with a top-level await never finishes. Node.js would then exit without saying why.
   let onIdle: () => void = () => undefined;
   const stuck = new Promise<never>((_resolve, reject) => {
     onIdle = () => reject(new Error(`a top-level await in ${source.spec} or its imports never ends. ${CIRCLE_ADVICE}`));

@@ -37,7 +37,7 @@ export function doctorCommand(): Command {
       const { app } = await loadCommandApp(command, {}, { isRequired: false, autoDetect: true });
       await app.loadTasks();
       const findings = await examine(app, timeout);
-      // A manager shows the other findings too, but its Node.js says nothing about the beat's.
+      // A manager shows the other findings too. It leaves out this one, because its Node.js may differ from beat's.
       const zoneWarning = oldZoneDataWarning();
       if (zoneWarning !== null) findings.push(surprises(zoneWarning));
       await app.close();

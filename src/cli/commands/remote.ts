@@ -81,7 +81,7 @@ function remoteCommand(kind: CommandKind, description: string): Command {
 /** Warns if a revoke will not stop its tasks. The workers' replies are Celery's, which do not say so. */
 async function warnOfRunning({ history }: Celeriac, ids: readonly string[]): Promise<void> {
   const { describeRunning } = await import('../../operations/waiting/waiting-actions.ts');
-  // The revoke reports an unreachable broker.
+  // Ignore errors, because the revoke itself reports an unreachable broker.
   const running = await history.runningAmong(ids).catch(() => []);
   if (running.length > 0) warn(describeRunning(running));
 }

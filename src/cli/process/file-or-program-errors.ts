@@ -1,4 +1,4 @@
-/** Tells the errors of files and programs from others, such as those of a connection that several tasks share. */
+/** Distinguishes the errors of files and child processes from others, such as those of a shared connection. */
 import type { ChildProcess } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';
 import { errorMonitor } from 'node:events';
@@ -9,11 +9,14 @@ const FILE_CODES = /^(?:ERR_FS_|Z_|ERR__ERROR_|ZSTD_error_)/u;
 
 const inputErrors = new WeakSet<object>();
 
-/** Notes the errors of programs' inputs from now on, without handling them. Their "write EPIPE" looks like a socket's. */
+/**
+ * Starts to record the errors of each child process's stdin, without handling them. A "write EPIPE" there could
+ * otherwise not be distinguished from a socket's.
+ */
 export function watchProgramInputs(): void {
   subscribe('child_process', (message) => {
     const { process: program } = message as { readonly process: ChildProcess };
-    // Node.js announces a program before it has streams.
+    // Node.js publishes a child process before it has created its streams, so wait for the next tick.
     process.nextTick(() =>
       program.stdin?.on(errorMonitor, (error: unknown) => error instanceof Error && inputErrors.add(error)),
     );

@@ -25,18 +25,19 @@ export function handleUncaughtErrors(logger: RootLogger, worker?: Pick<CoreWorke
   watchProgramInputs();
   const rejections = new WeakMap<Promise<unknown>, Rejection>();
   let exiting: Promise<void> | undefined;
-  // These leave the error's async context. The tasks that start or end in it would otherwise inherit its task and scope.
+  // These functions run outside the error's async context. Otherwise the tasks that they start or end would inherit
+  // that context's task and scope.
   const failRun = AsyncResource.bind((task: CoreContext, error: unknown) => worker?.failRun(task, error));
   const exit = AsyncResource.bind(async (): Promise<void> => {
     try {
       await worker?.beforeCrash();
-      // Otherwise the line that explains the crash could be lost.
+      // Flush before the exit, or the line that explains the crash could be lost.
       await Promise.all([logger.close(), flushTelemetry()]);
     } finally {
       process.exit(1);
     }
   });
-  /** Returns the tasks that the error must fail. */
+  /** Logs the error, and returns the tasks that it must fail. An error outside any task starts the exit. */
   const report = (what: string, error: unknown): readonly CoreContext[] => {
     if (isCollectedFile(error)) return [];
     const tasks = responsibleTasks();

@@ -51,9 +51,9 @@ const notice = new Store<Notice | null>(null);
 const confirmation = new Store<Confirmation | null>(null);
 
 addEventListener('hashchange', () => {
-  // On another page, a notice would seem to be about what that page shows.
+  // Close the notice, because on another page it would seem to be about that page.
   if (notice.value !== null && notice.value.page !== location.hash) notice.set(null);
-  // The browser's Back button has left the page that the question was about.
+  // The Back button can leave the page that the dialog is about, so close the dialog.
   confirmation.set(null);
 });
 
@@ -137,7 +137,7 @@ export function Action(props: ActionProps) {
   );
 }
 
-/** Says in the bar of a selection why it offers nothing. A row or page simply has no buttons. */
+/** Explains in a selection's toolbar why no action applies. In a row or on a page, it renders nothing. */
 export const NoAction = ({ children }: { children: string }) =>
   useContext(OnSuccess) === null ? null : <span class="quiet">{children}</span>;
 
@@ -300,9 +300,9 @@ function Dialog({ pending }: { pending: Confirmation }) {
   const mustWait = isBusy || checks > 0;
   useLayoutEffect(() => {
     if (dialog.current?.open === false) dialog.current.showModal();
-    // A check can end while the user types.
+    // A check can end while the user types, so leave the focus in the input.
     else if (document.activeElement?.matches('dialog input')) return;
-    // The browser would focus a link in the title or the text.
+    // Focus the first control, because the browser would choose a link in the title or the text.
     dialog.current?.querySelector<HTMLElement>('input, select, button')?.focus();
   }, [pending, isRefused]);
   const submit = (event: SubmitEvent): void => {

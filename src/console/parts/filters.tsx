@@ -34,7 +34,7 @@ export function SelectFilter(props: {
 
 const isTime = (value: string): boolean => /^\d{4}-.*Z$/u.test(value);
 
-/** A link can give a time where the options are ages. */
+/** Labels a value that is not among the options, such as the absolute time that a link has set instead of an age. */
 const labelOf = (value: string): string => (isTime(value) ? `since ${absolute(value)}` : value);
 
 /** Renders a text filter. It is applied on Enter, when a suggestion is picked, or when the input loses focus. */

@@ -8,7 +8,7 @@ export const labelOfJob = ({ job_id, task_name }: Job): string => `${task_name ?
 
 const isWaiting = ({ status, waiting }: Job): boolean => status === 'running' && waiting != null;
 
-/** Returns the job's status, told apart further where one status covers several situations. */
+/** Returns the status to display, which distinguishes `pausing`, `restarted` and `waiting` from the stored status. */
 export function stateOfJob(job: Job): string {
   if (job.pause_requested) return 'pausing';
   if (job.status === 'resumed' && job.replaced_by_restart) return 'restarted';
@@ -17,7 +17,7 @@ export function stateOfJob(job: Job): string {
 
 export const JobState = ({ job }: { job: Job }) => <State of={stateOfJob(job)} />;
 
-/** Returns the jobs that have taken over from this one, each with the verb that is true of it. */
+/** Returns the jobs that have taken over from this one, each with "resumed" or "restarted". */
 export function successorsOf({ resumed_as, restarted_as, replaced_by_restart }: Job): { verb: string; id: string }[] {
   return [
     { verb: replaced_by_restart ? 'restarted' : 'resumed', id: resumed_as },
@@ -48,8 +48,8 @@ export function waitText(job: Job, filter?: Route['params']): string | null {
 }
 
 /**
- * Describes waiting steps, or returns null if there are none. Of several, it names one that a list was filtered by. A wait
- * for a value comes first, because somebody has to act on it.
+ * Describes the waiting steps, or returns null if there are none. Of several, it names one that matches the list's
+ * filter, and prefers a wait for a value, because that needs a user's action.
  */
 export function stepsText(
   steps: NonNullable<Job['waiting']>['steps'],

@@ -45,7 +45,8 @@ export function RerunSelected(props: { tasks: readonly Pick<Task, 'id' | 'state'
   const allFailed = idsOf(tasks.filter(({ state }) => state !== 'LOST'));
   const checked = { ids: [...allLost.slice(0, MAX_LOST_CHECKED), ...allFailed] };
   const run = async (): Promise<Outcome> => {
-    // The manager leaves out a task whose sender runs again, but only if it sees both in one request.
+    // The manager leaves out a task whose sender runs again, but only if it sees both in one request. So before the
+    // selection is split into several requests, one dry run finds those tasks.
     const isSplit = allLost.length > LOST_PER_REQUEST;
     const dryRun = isSplit ? await preview<ActionResult>('history/rerun', { ...checked, dry_run: true }) : undefined;
     const refused = (dryRun?.refused ?? []).filter(({ reason }) => reason.includes(' cannot run again with others: '));

@@ -24,7 +24,7 @@ export function awaitedValues({ status, steps, waiting }: Job): string[] {
 /** @param props.job - a job with at least one step that waits for a value */
 export function SendValue({ job }: { job: Job }) {
   const names = awaitedValues(job);
-  // A form would change the line breaks in a name, so it has the name's index.
+  // A form would change the line breaks in a step's name, so its field holds the name's index instead.
   const send = async ({ step = '0', choice, json }: Values): Promise<ActionResult> => {
     const name = names[Number(step)] as string;
     const body = jsonBody({ name }, { value: choice === OTHER ? json : choice });

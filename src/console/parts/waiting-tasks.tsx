@@ -177,7 +177,7 @@ function WaitsFor({
     );
   if (steps !== undefined)
     return <div class="lines aside">{stepsText(steps)?.replace(/^Waits for /u, '') ?? 'a worker'}</div>;
-  // The list knows only where a message is. The task's page asks the workers whether it lacks a slot or a token.
+  // The list knows only where a message is, so it cannot name the limit. The task's page asks the workers for that.
   if (state === 'limited') return <>a limit or its turn</>;
   if (state === 'reserved') return <>{worker ?? 'its worker'} to start it</>;
   if (state === 'queued')

@@ -22,7 +22,10 @@ const EXPLANATIONS = {
   gone: 'It left while no manager was watching.',
 };
 
-/** A worker that is back needs no more attention once all of its tasks are known to have gone on, as in the warnings. */
+/**
+ * Returns true if the worker has lost tasks, or is itself lost or silent. As in the warnings, a restarted worker then
+ * counts only while one of its tasks may not have continued.
+ */
 export function needsAttention({ status, was_restarted, tasks, unknowns }: DepartedWorker): boolean {
   if (tasks.some(({ state }) => state === 'LOST')) return true;
   const isUnsettled = unknowns.length > 0 || tasks.some(({ state }) => state === 'UNKNOWN' || state === 'PENDING');
@@ -35,7 +38,9 @@ const lostTasksOf = ({ tasks }: DepartedWorker) => tasks.filter(({ state }) => s
 const urgentFirst = (workers: readonly DepartedWorker[]): DepartedWorker[] =>
   workers.toSorted((a, b) => Number(needsAttention(b)) - Number(needsAttention(a)));
 
-/** The address has the id of a process, or a worker's name, which is all that a condition knows. */
+/**
+ * The page of a departed worker. `id` is that of a process, or a worker's name, because a condition knows only names.
+ */
 export function DepartedWorkerView({ id, params: { cursor } }: Route) {
   const list = useApi<Api<'DepartedWorkerList'>>('history/workers', 5000);
   const all = urgentFirst(list.data?.workers ?? []);
@@ -134,7 +139,7 @@ function Fate({
 }) {
   const successor = worker !== null && worker !== departed && `Worker ${worker} took it over.`;
   const job = isJob && <a href={link('jobs', id)}>Open job</a>;
-  // Its note would repeat the head of the page in each row.
+  // The task's own note would repeat the page's header in each row, so show a shorter text.
   if (state === 'LOST' && !successor) return <>No message is left, so it does not run again by itself. {job}</>;
   return (
     <>

@@ -30,7 +30,8 @@ export function JobView(route: Route) {
   const links = useApi<Api<'JobLinksDocument'>>(path`jobs/${id}/links`, LINKS_EVERY_MS, children).data;
   const checkpoint = useApi<Api<'CheckpointDocument'>>(path`jobs/${id}/checkpoint`, 3 * LIVE_MS, job?.status);
   const log = useApi<Api<'LogDocument'>>(`${path`jobs/${id}/logs`}?tail=${MAX_LOG_LINES + 1}`, 2 * LIVE_MS);
-  // A later task of a chain is no job until it is sent, but can inherit a failure.
+  // A later member of a chain is not a job until it is sent, but can inherit a failure. So both a missing job and a
+  // failed one without a creation time may be unsent.
   const mayBeUnsent = resource.error?.status === 404 || (job?.status === 'failed' && job.created_at === null);
   // The answer names queues, workers and the tasks of others, which the role `user` may not see.
   const asksWhy = useContext(Caller).role !== 'user' && (mayBeUnsent || (job !== undefined && needsWorker(job)));

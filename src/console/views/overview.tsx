@@ -268,7 +268,7 @@ function RecentErrors({ since }: { since: string | undefined }) {
     since === undefined ? null : `history/error-groups${query({ since })}`,
     5000,
   );
-  // `since` moves on every minute. The rows stay until the next response.
+  // `since` changes every minute, which starts a new request. Keep the previous rows until its response arrives.
   const shown = useRef({ errors: latest, filter: { since } });
   if ((latest.data ?? latest.error) !== undefined) shown.current = { errors: latest, filter: { since } };
   const { errors, filter } = shown.current;

@@ -102,7 +102,8 @@ function Charts({
   const times = series.depth.map((_depth, at) => start + at * step);
   const depths = series.depth.filter((depth) => depth !== null);
   const [first, last] = [depths[0], depths.at(-1)];
-  // The last point is the present one. Redis no longer has the messages of an earlier one.
+  // Only the last point describes the present. Redis no longer has the messages of an earlier one, so its link adds
+  // `at`.
   const waiting: Series['linkTo'] = ({ since, until }) =>
     link('waiting', { queue, state: 'due', at: Date.parse(until) < Date.now() ? since : undefined });
   const runs =

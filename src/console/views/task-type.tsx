@@ -36,7 +36,7 @@ export function TaskTypeView({ id: name, params }: Route) {
             from: since,
             coverage,
           } = statistics;
-          // The numbers of tasks with unknown facts are those of all names.
+          // These two notes count the tasks of all names, so they would mislead on the page of one name.
           const missing = coverage.missing.filter(({ what }) => what !== 'wait' && what !== 'name');
           return (
             <>

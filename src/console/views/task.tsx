@@ -48,7 +48,8 @@ export function TaskView({ id }: Route) {
   const blocker = why.data?.blocked_by;
   const hasChordFailed = isChordError(why.data?.exception ?? null);
   const isExplained = why.data?.waits_for?.kind === 'chord' || (blocker !== undefined && !hasChordFailed);
-  // A task that has not run has only a copy of its blocker's error. If no worker is recorded, the search must tell.
+  // A task that has not run has only a copy of its blocker's error. So if no worker is recorded, wait for the search to
+  // show whose error it is.
   const isUndecided = state === 'FAILURE' && !task?.worker && !(why.data ?? why.error);
   const hasOwnError = !blocker && !isUndecided;
   const exception = state === 'SUCCESS' || !hasOwnError ? null : (task?.exception ?? why.data?.exception ?? null);

@@ -39,7 +39,10 @@ export class ObservedPastCatch<Result> extends Observed<Result> {
   }
 }
 
-/** Returns the very promise of `work`, or a rejection if it throws. An async function would await an `Observed` itself. */
+/**
+ * Returns the promise of `work` itself, or a rejection if it throws. An async function cannot do this, because it would
+ * mark an `Observed` as awaited.
+ */
 export function orRejection<Result>(work: () => Promise<Result>): Promise<Result> {
   try {
     return work();

@@ -18,8 +18,8 @@ export interface LoopBlockSettings {
 
 export class LoopBlockLimit {
   /**
-   * Index 0 is the limit in whole seconds. A reader must take a change as a heartbeat of the loop: when a task ends that
-   * has blocked for long, the limit falls before any timer has run.
+   * Index 0 is the limit in whole seconds. A reader must treat a change as a heartbeat of the loop. When a task ends
+   * after a long block, the limit drops before any timer has run, and the loop would otherwise seem to exceed it.
    */
   readonly shared = new Int32Array(new SharedArrayBuffer(4));
   readonly #baseSeconds: number;

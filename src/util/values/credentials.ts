@@ -52,7 +52,7 @@ function maskedTree(root: unknown): unknown {
     if (typeof value === 'string') return withoutCredentials(value);
     if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
     if (depth > MAX_DEPTH) return '...';
-    // A copy must not lead back to its original.
+    // A cycle gets a placeholder, because a reference from the copy to its original would expose the credentials.
     if (copies.get(value) === CIRCULAR) cycles += 1;
     if (copies.has(value)) return copies.get(value);
     copies.set(value, CIRCULAR);

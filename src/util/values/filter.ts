@@ -2,8 +2,9 @@
 import { InputError } from '../../errors.ts';
 
 /**
- * A field takes one value, a list, or one of some names. An `option` selects nothing, and is not checked. An `owner` is one
- * value that must not be undefined, because `{ userId: session.userId }` would show a stranger everybody's data.
+ * A field takes one value, a list, or one of the given names. An `option` selects nothing, and is not checked. An
+ * `owner` is one value that must not be undefined: without a login, `{ userId: session.userId }` would otherwise match
+ * the data of all users.
  */
 type Field = 'one' | 'owner' | 'list' | 'option' | readonly string[];
 

@@ -9,7 +9,7 @@ const REQUEST_KEYS = new Set(['config', 'req', 'request']);
 
 let leftOut = 0;
 
-/** Returns how many requests this process has left out, by which a caller sees whether an encoder has met one. */
+/** Returns how many requests this process has left out. A change shows the caller that an encoder has met one. */
 export function requestsLeftOut(): number {
   return leftOut;
 }
@@ -42,7 +42,7 @@ export function withoutRequest(value: object, json: unknown): unknown {
     if (!isRequest && kept.length === entries.length) return json;
     leftOut += 1;
     if (isRequest) return undefined;
-    // The methods still show whether it is a stream or a query.
+    // Keep the prototype, because its methods show whether the value is a stream or a query.
     return Object.setPrototypeOf(Object.fromEntries(kept), Object.getPrototypeOf(json) as object | null);
   } catch {
     return json; // a getter threw

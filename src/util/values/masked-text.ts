@@ -174,8 +174,8 @@ function maskedStart(input: string, maxLength: number, rules: Rules): string {
 }
 
 /**
- * Masks items of the `repr` of positional arguments. A text that is no tuple or list is the sender's own, and is kept.
- * @param isSecret - tells by an argument's index whether to mask it
+ * Masks items of the `repr` of positional arguments. A text that is not a tuple or list is a custom one, and is kept.
+ * @param isSecret - returns true for the index of an argument to mask
  */
 export function maskedPositions(args: string, isSecret: (index: number) => boolean): string {
   if (!/^[([]/u.test(args)) return args;

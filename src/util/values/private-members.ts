@@ -1,4 +1,4 @@
-/** Tells from the source of a class whether its instances have private members, which nothing else shows. */
+/** Detects private members from the source of a class, because reflection does not show them. */
 import { acorn } from '../packages.cjs';
 
 /** A private member as compilers write it for older targets, or as a `WeakMap` by hand. */
@@ -33,7 +33,10 @@ function declaresPrivateMember(source: string): boolean {
   }
 }
 
-/** Returns a source without its spaces, comments, texts and regular expressions, or all of it if its syntax is unknown. */
+/**
+ * Returns a source without its spaces, comments, strings and regular expressions, or all of it if its syntax is
+ * unknown.
+ */
 export function codeOf(source: string): string {
   const { tokenizer, tokTypes } = acorn();
   const texts = [tokTypes.string, tokTypes.template, tokTypes.invalidTemplate, tokTypes.regexp];

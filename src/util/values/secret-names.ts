@@ -48,7 +48,7 @@ export function isSecretLabel(name: string, secretNames: SecretNames): boolean {
   return (ENDS_IN_WORD.test(words) && isSecretName(name, secretNames)) || isListed(words, secretNames);
 }
 
-/** Most keys are those of files, caches or rows, and a bare `signature` is usually a task's. */
+/** Matches names that usually hold no credential: the key of a file, cache or row, a task's `signature`, and `pass`. */
 const ORDINARY =
   /^_(?:pass|signature)_$|(?<!_(?:api|app|access|account|auth|client|encryption|license|master|private|secret|signing|subscription|anthropic|aws|mailgun|openai|sendgrid|stripe))_key_$/u;
 
@@ -60,7 +60,7 @@ export function mayNameCredential(text: string, secretNames: SecretNames): boole
   return secretNames.length > 0 || STEMS.test(text);
 }
 
-/** The strictest test, for what no reader may see. It accepts `apiKey`, but not `cacheKey`. */
+/** The strictest test, for masks that cannot be lifted, as in logs. It accepts `apiKey`, but not `cacheKey`. */
 export function isCredentialName(name: string, secretNames: SecretNames): boolean {
   if (!mayNameCredential(name, secretNames)) return false;
   const words = wordsOf(name);

@@ -36,7 +36,10 @@ export interface ValueContext {
   readonly name: string;
   /** True if the value is inside a string. The text then ends where that string does. */
   readonly isInString: boolean;
-  /** True if nobody can read the original. The value then ends with its word, because an error's diagnosis may follow. */
+  /**
+   * True if the mask cannot be lifted. The value then ends with its first word, because an error's diagnosis may
+   * follow.
+   */
   readonly isFinal?: boolean;
 }
 
