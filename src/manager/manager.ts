@@ -254,8 +254,7 @@ export class JobManager {
   }
 
   /**
-   * Deletes a finished job. Its children stay until they expire, and so do its arguments in the history and among the
-   * failures.
+   * Deletes a finished job and its kept failure. Its children and recorded events stay until they expire.
    *
    * @throws JobNotFoundError if the job does not exist.
    * @throws JobConflictError if the job has not finished.
