@@ -17,6 +17,8 @@ export function startOverWarning(request: Request, ports: JobClosingPorts): Prom
   const { originalJobId } = readJobMessage(headers.custom, kwargs);
   const isLater = deliveryInfo.redelivered || isLaterAttempt(headers, headers.custom);
   if (!isLater && originalJobId === null) return undefined;
+  // Such a job continues from its progress. Without a checkpoint, it has only stopped before its first save.
+  if (request.type.definition.options.checkpointOnProgress === true) return undefined;
   const { store, backend } = ports;
   let warning: string | undefined;
   const check = async (): Promise<void> => {

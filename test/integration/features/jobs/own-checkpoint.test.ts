@@ -110,6 +110,11 @@ describe('progress', () => {
     expect(startsOver()).toEqual([]);
   });
 
+  test('causes no such line with checkpointOnProgress, if the job has stopped before its first save', async () => {
+    expect(await play([[report(2), retry], [load]], { checkpointOnProgress: true })).toBeNull();
+    expect(startsOver()).toEqual([]);
+  });
+
   test('is the position with checkpointOnProgress, also after a save of an earlier run', async () => {
     const runs = [[save(position), fail], [report(50), retry], [load]];
     expect(await play(runs, { checkpointOnProgress: true })).toEqual({
