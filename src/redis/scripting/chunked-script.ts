@@ -29,7 +29,10 @@ export class ChunkedScript<Input extends readonly unknown[], Output> extends Lua
     return outbox.join<Output>(this, this.#call(...input));
   }
 
-  /** Sends a chunk, and settles each of its calls. Never rejects. */
+  /**
+   * Sends a chunk, and settles each of its calls. Never rejects. A call that is sent again may arrive after a later one of its
+   * subject, as any retried write may. So a script must check what it replaces, or its caller must restore the order.
+   */
   async send(redis: RedisPort, chunk: readonly PendingCall<Output>[]): Promise<void> {
     try {
       const replies = this.readAs(asReplies, await this.#evaluateAll(redis, chunk));

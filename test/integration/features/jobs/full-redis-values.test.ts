@@ -1,6 +1,7 @@
-/** The task `celeriac.send_to_job`, with which Python sends a value, while Redis is at `maxmemory`. */
+/** A job's checkpoints, and the values that Python sends it with `celeriac.send_to_job`, while Redis is at `maxmemory`. */
 import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
+import { STANDARD_KEYS } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, JobManager } from '../../../../src/index.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
@@ -62,4 +63,31 @@ test('a value that was queued before the only server became full reaches its job
   // `get` would subscribe, which a full Redis 8.8 refuses.
   await until('the end of the job', () => job.ready());
   expect(await job.meta()).toMatchObject({ status: 'SUCCESS', result: true });
+});
+
+test.each([
+  ['save', { row: 3 }],
+  ['clear', null],
+] as const)('a checkpoint that Redis has refused does not undo a later %s', async (action, expected) => {
+  const url = broker.freshDb();
+  const [app, redis] = [autoClose(new Celeriac('rows', { brokerUrl: url, resultBackend: url })), testPort(url)];
+  app.configure({ logger: keepingLogger([]) });
+  const limit = (bytes: number): Promise<unknown> => redis.command('CONFIG', 'SET', 'maxmemory', bytes);
+  onCleanup(() => limit(0));
+  const rows = app.task('rows', { bind: true, job: true }, async ({ checkpoint, request }) => {
+    const stored = (): Promise<unknown> => redis.command('GET', STANDARD_KEYS.checkpoint(request.id));
+    await limit(1);
+    await checkpoint.save({ row: 1 });
+    const first = await stored();
+    // Only the later write fits the overdraft.
+    const earlier = checkpoint.save({ row: 2, skipped: 'x'.repeat(2_000_000) });
+    const later = action === 'save' ? checkpoint.save({ row: 3 }) : checkpoint.clear();
+    await until('the later write', async () => (await stored()) !== first);
+    await limit(0);
+    await Promise.all([earlier, later]);
+    const loaded = await checkpoint.load<{ row: number }>();
+    return loaded && { row: loaded.row };
+  });
+  await testWorker(app).start();
+  expect(await (await rows.delay()).get({ timeout: 60 })).toEqual(expected);
 });

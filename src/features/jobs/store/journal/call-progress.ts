@@ -11,6 +11,7 @@ import { expiredCheckpoint, isEmptyCheckpoint } from '../format/checkpoint-forma
 import { requireJobPrefix } from '../format/job-prefix.ts';
 import { NOTE_PREFIXES, OF_RUN, STEP_COUNT, VERSION_FIELD } from '../format/journal-fields.ts';
 import { ttlAfter, type JobKeys } from '../format/keys.ts';
+import { WriteOrder } from './write-order.ts';
 
 export interface ProgressPorts {
   readonly id: string;
@@ -41,6 +42,7 @@ export class Progress {
   #location: Location | undefined;
   /** The number of accesses that wait for the location. */
   #locating = 0;
+  #order: WriteOrder<StoredProgress> | undefined;
 
   constructor(ports: ProgressPorts) {
     this.#ports = ports;
@@ -145,8 +147,12 @@ export class Progress {
   #apply(action: ProgressAction, { flags = [], unlessSet, version }: Conditions = {}): Promise<StoredProgress> {
     const takesFront = this.#ports.isRun === true && !this.#isUsed && action.kind !== 'clear';
     this.#isUsed = true;
-    const apply = ({ values, key, hash, keptWith, call }: Location): Promise<StoredProgress> =>
-      applyToProgress(values, { key, hash, keptWith, call, takesFront, flags, unlessSet, version }, action);
+    const apply = ({ values, key, hash, keptWith, call }: Location): Promise<StoredProgress> => {
+      const attempt = (): Promise<StoredProgress> =>
+        applyToProgress(values, { key, hash, keptWith, call, takesFront, flags, unlessSet, version }, action);
+      const isRead = action.kind === 'read' || action.kind === 'pick';
+      return isRead ? attempt() : (this.#order ??= new WriteOrder()).run(attempt);
+    };
     return this.#location !== undefined && this.#locating === 0 ? apply(this.#location) : this.#locate(apply);
   }
 

@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { MemoryKeyValue } from '../../../../../src/backend/key-value.ts';
+import type { ProgressValues } from '../../../../../src/backend/progress.ts';
 import { Progress } from '../../../../../src/features/jobs/store/journal/call-progress.ts';
 import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/format/keys.ts';
 
@@ -10,4 +11,28 @@ test('a write does not overtake one that still waits for its call', async () => 
   const progress = new Progress({ id: 'id', keys: STANDARD_KEYS, values: () => values, call });
   await Promise.all([progress.write('first').then(() => progress.write('third')), progress.write('second')]);
   expect(await progress.readCheckpoint()).toBe('third');
+});
+
+test.each([
+  ['none is late', -1, false, ['a', 'b', 'c']],
+  ['the first is late', 0, false, ['b', 'c', 'a', 'b', 'c']],
+  ['the second is late', 1, false, ['a', 'c', 'b', 'c']],
+  ['the first fails late', 0, true, ['b', 'c', 'b', 'c']],
+])('of three overlapping writes, only those that have overtaken are repeated: %s', async (_, late, fails, expected) => {
+  const applied: string[] = [];
+  let calls = 0;
+  const values: ProgressValues = {
+    async progress(_address, action) {
+      if (calls++ === late) {
+        await new Promise(setImmediate);
+        if (fails) throw new Error('refused');
+      }
+      if (action.kind === 'write') applied.push(action.checkpoint);
+      return { checkpoint: null, fields: {} };
+    },
+  };
+  const progress = new Progress({ id: 'id', keys: STANDARD_KEYS, values: () => values, call: () => 'call' });
+  const outcomes = await Promise.allSettled(['a', 'b', 'c'].map((text) => progress.write(text)));
+  expect(outcomes.map(({ status }) => status)).toEqual([fails ? 'rejected' : 'fulfilled', 'fulfilled', 'fulfilled']);
+  expect(applied).toEqual(expected);
 });
