@@ -16,26 +16,34 @@ export type FilterFields<Filter> = Readonly<Record<keyof Filter, Field>>;
  * @throws InputError if a value is empty, or is not of the field's kind.
  */
 export function checkFilter<Filter>(method: string, filter: Filter | undefined, fields: FilterFields<Filter>): void {
-  if (filter === undefined) return;
+  if (filter !== undefined) check(method, filter, fields, (field) => field !== 'owner');
+}
+
+/**
+ * Like `checkFilter`, for a call that deletes or sends. Nothing may be undefined, because `{ group, since }` must not select
+ * all groups if `group` is missing.
+ */
+export function checkSelection<Filter>(method: string, filter: Filter, fields: FilterFields<Filter>): void {
+  if (filter === undefined) throw new InputError(`the filter of ${method}() is undefined. To select all, pass {}`);
+  check(method, filter, fields, () => false);
+}
+
+function check<Filter>(
+  method: string,
+  filter: Filter,
+  fields: FilterFields<Filter>,
+  mayBeUndefined: (field: Field) => boolean,
+): void {
   const advice = `${method}() takes one object with ${Object.keys(fields).join(', ')}`;
   // A list, a Map, a promise and URLSearchParams would all pass for a filter without fields.
   if (Object.prototype.toString.call(filter) !== '[object Object]') throw new TypeError(advice);
   for (const [path, value] of Object.entries(filter as object)) {
-    if (value === undefined && fields[path as keyof Filter] !== 'owner') continue;
+    const field = fields[path as keyof Filter];
+    if (value === undefined && mayBeUndefined(field)) continue;
     if (!Object.hasOwn(fields, path)) throw new TypeError(`unknown filter "${path}": ${advice}`);
-    const message = problemOf(value, fields[path as keyof Filter]);
+    const message = problemOf(value, value === undefined ? 'one' : field);
     if (message !== null) throw new InputError(`the filter ${path} of ${method}() ${message}`, [{ path, message }]);
   }
-}
-
-/** Like `checkFilter`, for a call that deletes or sends. `{ ids }` must not mean everything if `ids` is missing. */
-export function checkSelection<Filter>(method: string, filter: Filter, fields: FilterFields<Filter>): void {
-  checkFilter(method, filter, fields);
-  const values = filter === undefined ? [filter] : Object.values(filter as object);
-  if (values.length > 0 && values.every((value) => value === undefined))
-    throw new InputError(
-      `the filter of ${method}() is undefined, or has only undefined values. To select all, pass {}`,
-    );
 }
 
 function problemOf(value: unknown, field: Field): string | null {

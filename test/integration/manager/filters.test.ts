@@ -49,7 +49,9 @@ test('an omitted filter and {} select every failure, and an empty list or anothe
   await until('the failure is listed', async () => (await history.failureGroups()).length === 1);
   const count = async (choice: Parameters<typeof history.rerunAll>[0]): Promise<number> =>
     (await history.rerunAll(choice, { dryRun: true })).sent.length;
-  expect([await count({}), await count({ name: 't.*', since: undefined })]).toEqual([1, 1]);
+  expect([await count({}), await count({ name: 't.*' })]).toEqual([1, 1]);
+  await expect(count({ name: 't.*', since: undefined })).rejects.toThrow('the filter since of rerunAll() is empty');
+  expect((await history.list({ name: 't.*', since: undefined })).total).toBe(1);
   expect([await count([]), await count({ ids: [] }), await count({ state: 'LOST' })]).toEqual([0, 0, 0]);
   expect(await history.failureGroups({ state: 'SUCCESS' })).toEqual([]);
 });
