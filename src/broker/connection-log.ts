@@ -25,6 +25,8 @@ export function logConnection(
   let wasConnected = false;
   /** True right after a disconnect. The first reconnect attempt is immediate, so it is not logged separately. */
   let isJustLost = false;
+  /** True once the current outage has been logged as a series of losses. */
+  let isFlapping = false;
   let stableTimer: NodeJS.Timeout | undefined;
 
   const recordReason = (error: Error | null): boolean => {
@@ -43,6 +45,9 @@ export function logConnection(
   redis.on('retrying', (delayMs, attempt, error) => {
     if (isJustLost) {
       isJustLost = false;
+      if (attempt <= 1 || isFlapping) return;
+      isFlapping = true;
+      logger.warn(`The connection to ${displayUrl} was lost again soon after a reconnect, so further ones are delayed`);
       return;
     }
     const isNew = recordReason(error);
@@ -61,6 +66,7 @@ export function logConnection(
       const seconds = ((performance.now() - since - STABLE_AFTER_MS) / 1000).toFixed(1);
       logger.info(`${sentences.connected(displayUrl)} again, after ${seconds} s`);
       reason = null;
+      isFlapping = false;
     }, STABLE_AFTER_MS);
     stableTimer.unref();
   });

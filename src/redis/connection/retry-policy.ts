@@ -16,6 +16,12 @@ import { SlotNotServedError } from '../dialing/cluster.ts';
  */
 const STABLE_AFTER_MS = 2_000;
 
+/**
+ * Why a ready connection was lost. `command`: one that will not be sent again has caused it. `refusal`: the server has
+ * refused a command, or has left it unanswered on two connections. `cut`: anything else.
+ */
+export type Loss = 'command' | 'refusal' | 'cut';
+
 export interface Retry {
   readonly delayMs: number;
   /** False if the server is reachable but not ready, which does not count as a failed attempt. */
@@ -63,8 +69,11 @@ export class RetryPolicy {
   }
 
   /** Records the loss of a connection that was ready for `livedMs`. */
-  recordLoss(livedMs: number, isCommandAtFault: boolean): void {
-    if (isCommandAtFault || livedMs >= STABLE_AFTER_MS) this.#attempt = 0;
+  recordLoss(livedMs: number, loss: Loss): void {
+    if (loss === 'command' || livedMs >= STABLE_AFTER_MS) this.#attempt = 0;
+    // Each reconnect between repeated cuts succeeds, so they must not add up to long delays, or to giving up. The count
+    // stays in the second round, whose delay prevents a flood.
+    else if (loss === 'cut') this.#attempt = Math.min(this.#attempt, 2 * this.#servers.length - 1);
   }
 
   /** Records that the server is busy or loading. Returns true if that has lasted longer than `busyLimitMs`. */

@@ -1,6 +1,7 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import { createServer, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { logConnection } from '../../../src/broker/connection-log.ts';
 import { BrokerConnectionError, RedisReplyError } from '../../../src/errors.ts';
 import { openRedis } from '../../../src/redis/connection/connection.ts';
 import { type RedisOptions } from '../../../src/redis/base/options.ts';
@@ -12,6 +13,7 @@ import { keepBusy } from '../../support/busy.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { ask, freePort, startServer } from '../../support/redis.ts';
 import { named, Proxy } from '../../support/proxy.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
 import { SlowLine } from '../../support/slow-network.ts';
 import { until } from '../../support/until.ts';
 
@@ -259,6 +261,38 @@ describe('connection loss', () => {
     expect(await reply).toBe(1);
     expect(await all).toEqual([2, 3]);
     expect(await both).toEqual([4, 5]);
+  });
+
+  test('repeated cuts of a working connection neither lengthen the delay nor use up the retries, and are logged', async () => {
+    const [port, observer] = [open(redis.freshDb(), { maxRetries: 3 }), open(redis.url)];
+    const [delays, lines]: [number[], string[]] = [[], []];
+    port.on('retrying', (delayMs) => delays.push(delayMs));
+    logConnection(port, keepingLogger(lines), 3);
+    for (let cuts = 1; cuts <= 6; cuts += 1) {
+      await port.command('PING');
+      const lost = once(port, 'lost');
+      await killClients(observer);
+      await lost;
+    }
+    await port.command('PING');
+    expect(delays).toEqual([10, 30, 30, 30, 30, 30]);
+    expect(lines.filter((line) => line.startsWith('WARNING'))).toEqual([
+      expect.stringContaining('Connection to broker lost'),
+      expect.stringContaining('was lost again soon after a reconnect'),
+    ]);
+  });
+
+  test('a connection that is cut at each attempt of one command backs off, and gives up', async () => {
+    const proxy = await Proxy.start(redis.freshDb());
+    const port = open(proxy.url, { maxRetries: 3 });
+    const delays: number[] = [];
+    port.on('retrying', (delayMs) => delays.push(delayMs));
+    const cutting = (async () => {
+      for (let cuts = 0; cuts < 4; cuts += 1) await proxy.lose('command', named('SET'));
+    })();
+    await expect(port.command('SET', 'k', 'v')).rejects.toThrow(BrokerConnectionError);
+    await cutting;
+    expect(delays).toEqual([10, 30, 50]);
   });
 
   test('an unanswered command is sent again', async () => {

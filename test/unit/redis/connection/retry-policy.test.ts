@@ -24,3 +24,12 @@ test('the shuffle strategy starts with the first URL, as kombu does, and tries e
   const orders = new Set(Array.from({ length: 500 }, () => attempts('shuffle')));
   expect([...orders].toSorted()).toEqual(['abcda', 'abdca', 'acbda', 'acdba', 'adbca', 'adcba']);
 });
+
+test('with several URLs, repeated cuts of working connections keep a constant delay', () => {
+  const policy = new RetryPolicy(servers, withDefaults({ backoff: { startMs: 0, stepMs: 2, maxMs: 30, jitter: 0 } }));
+  const delays = Array.from({ length: 12 }, () => {
+    policy.recordLoss(100, 'cut');
+    return policy.next(null, false)?.delayMs;
+  });
+  expect(delays).toEqual([0, 0, 0, 0, 0, 0, 0, 2, 2, 2, 2, 2]);
+});
