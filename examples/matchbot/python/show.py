@@ -24,8 +24,10 @@ def process(file):
         try:
             return told.get(timeout=0.2)[0], matching.get()
         except TimeoutError:
-            if matching.state == "PROGRESS":
-                print(f"\r  {matching.info['percentage']} % matched", end="", flush=True)
+            # One reading, because the task may end between `state` and `info`.
+            meta = celery_app.backend.get_task_meta(matching.id)
+            if meta["status"] == "PROGRESS":
+                print(f"\r  {meta['result']['percentage']} % matched", end="", flush=True)
 
 
 for file in sorted((HERE / "orders").iterdir()):
