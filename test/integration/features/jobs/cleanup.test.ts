@@ -128,6 +128,18 @@ test('the cleanup spares a former id until its successor has ended', async () =>
   expect(await manager.findJob(id)).toBeNull();
 });
 
+test('one cleanup deletes a failed job together with its failed successors', async () => {
+  failures.card = 3;
+  const ids = [await manager.createJob('charge')];
+  for (const id of ids) {
+    await is(id, 'failed');
+    await until('its end', () => app.broker.command('HGET', `celeriac:job:${id}`, 'ended_at'));
+    if (ids.length < 3) ids.push(await manager.resumeJob(id));
+  }
+  await cleanUpAll('failed');
+  expect(await Promise.all(ids.map((id) => manager.findJob(id)))).toEqual([null, null, null]);
+});
+
 test.each([
   [{ days: -1 }, 'days must be a non-negative number'],
   [{ statuses: ['running'] }, 'statuses must be one or more of'],

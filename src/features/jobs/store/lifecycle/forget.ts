@@ -46,26 +46,38 @@ export async function forgetJob(store: JobStore, backend: Backend, { id, meta, r
 export async function forgetOldJobs(store: JobStore, backend: Backend, old: OldJobs): Promise<number> {
   let needed: ReadonlySet<string> | undefined;
   let forgotten = 0;
+  /** Deletes those of the jobs that nothing needs, and returns the others. */
+  const forgetUnneeded = async (ended: readonly StoredJob[]): Promise<StoredJob[]> => {
+    if (ended.length > 0) needed ??= await neededChildren(store);
+    // All are checked before any is deleted, because the check of a former id reads its successors.
+    const isSpared = await Promise.all(ended.map(async (job) => needed?.has(job.id) || leadsOn(store, job)));
+    const unneeded = ended.filter((_, at) => !isSpared[at]);
+    await Promise.all(unneeded.map((job) => old.eraseFailure(job.id).then(() => forgetJob(store, backend, job))));
+    forgotten += unneeded.length;
+    return ended.filter((_, at) => isSpared[at]);
+  };
   for (const status of old.statuses) {
     const set = store.keys.index('status', status);
+    const readEnded = async (ids: readonly string[]): Promise<StoredJob[]> =>
+      (await store.read(ids)).filter(({ meta, record }) => {
+        const endedMs = parseTimestamp(record?.endedAt ?? meta?.completed_at);
+        const endedAs = record?.endedAs ?? readStatus(meta?.status);
+        return endedAs === status && endedMs !== null && endedMs < old.endedBeforeMs;
+      });
+    const formerIds: string[] = [];
     for (let offset = 0; ;) {
       // The set is scored by creation time, not by finish time. A job that finished before the cutoff was also created
       // before it, so this range contains all candidates; their finish times are checked below.
       const ids = await oldestIds(store, set, old.endedBeforeMs, offset, PAGE);
       if (ids.length === 0) break;
-      const ended = (await store.read(ids)).filter(({ meta, record }) => {
-        const endedMs = parseTimestamp(record?.endedAt ?? meta?.completed_at);
-        const endedAs = record?.endedAs ?? readStatus(meta?.status);
-        return endedAs === status && endedMs !== null && endedMs < old.endedBeforeMs;
-      });
-      if (ended.length > 0) needed ??= await neededChildren(store);
-      // All are checked before any is deleted, because the check of a former id reads its successors.
-      const isSpared = await Promise.all(ended.map(async (job) => needed?.has(job.id) || leadsOn(store, job)));
-      const unneeded = ended.filter((_, at) => !isSpared[at]);
-      await Promise.all(unneeded.map((job) => old.eraseFailure(job.id).then(() => forgetJob(store, backend, job))));
-      forgotten += unneeded.length;
-      offset += ids.length - unneeded.length;
+      const ended = await readEnded(ids);
+      const spared = await forgetUnneeded(ended);
+      formerIds.push(...spared.filter(({ record }) => record?.resumedAs != null).map(({ id }) => id));
+      offset += ids.length - ended.length + spared.length;
     }
+    // A former id comes before its successor. If that has failed too, and has just been deleted, nothing needs the id.
+    for (let from = 0; from < formerIds.length; from += PAGE)
+      await forgetUnneeded(await readEnded(formerIds.slice(from, from + PAGE)));
   }
   return forgotten;
 }
