@@ -11,6 +11,7 @@ import type { JobStore, StoredJob } from '../../features/jobs/store/access/store
 import { statusOf } from '../../features/jobs/store/format/status.ts';
 import { factsOf } from '../../features/jobs/store/lifecycle/facts.ts';
 import { SUCCESS } from '../../protocol/states.ts';
+import { isOutOfMemory } from '../../redis/base/classify-error.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
 import { bodyOf, followingTasks, type RerunPorts, type Searches } from './rerun-plan.ts';
@@ -60,6 +61,12 @@ export async function requeueTask(
     // If this write fails, a manager later sees that the dead letter is gone, and clears the field.
     await store?.setRecord(taskId, { deadLetter: '' }).catch(() => undefined);
     return true;
+  } catch (error) {
+    if (!isOutOfMemory(error)) throw error;
+    // On a full Redis the caller only moves the message, but a job must still be pending before that.
+    const store = (await findJob(ports, taskId))?.store;
+    if (store && !((await hasDeadLetter(ports, letterId)) && (await reopen(store, taskId, letterId)))) return false;
+    throw error;
   } finally {
     await lock.release();
   }

@@ -96,6 +96,24 @@ test.each([
   await app.deadLetters.discard('all');
 });
 
+test('a job whose dead letter is requeued on a full Redis is pending, and then runs', async () => {
+  const url = server.freshDb();
+  const { app: client, jobs: manager } = clientOf(url);
+  const gate = closedGate();
+  const worker = await startWorker({ broker: url }, { app: module });
+  const id = await manager.createJob('left.dead-job', { args: [gate.path] });
+  await until('the dead letter', async () => (await client.deadLetters.get(id)) !== null);
+  await worker.kill('SIGTERM');
+  await worker.ended;
+  const limit = (bytes: number) => client.broker.command('CONFIG', 'SET', 'maxmemory', bytes);
+  await limit(1);
+  expect(await client.deadLetters.requeue([id]).finally(() => limit(0))).toHaveLength(1);
+  expect(await manager.getJob(id)).toMatchObject({ status: 'pending', state: 'PENDING' });
+  gate.open();
+  await startWorker({ broker: url }, { app: module });
+  await reaches(id, 'completed', manager);
+});
+
 test('why says that a paused job was restarted', async () => {
   const id = await jobs.createJob('left.approval');
   await until('the job to wait', async () => (await jobs.getJob(id)).waiting != null);

@@ -6,8 +6,10 @@
 -- Reply  'done' or 'changed'
 --- @include "features/jobs/store/lua/action.lua"
 --- @include "features/jobs/store/lua/lifetime.lua"
+--- @include "redis/lua/full-memory.lua"
 
 if not is_unchanged() then return 'changed' end
+allow_when_full(RECORD)
 redis.call('HSET', RECORD, unpack(ARGV, 17))
 redis.call('HDEL', RECORD, 'ended', 'ended_as', 'ended_at', 'outcome', 'unstored', 'instance', 'worker', 'acks_late', 'run_at',
   'missing_since')
