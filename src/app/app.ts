@@ -187,6 +187,7 @@ export class Celeriac extends CoreApp {
 export function operationsPortsOf(app: Celeriac): OperationsPorts {
   const { redis, settings } = app[appParts].broker();
   return {
+    appName: app.name,
     config: app.config,
     redis,
     settings,

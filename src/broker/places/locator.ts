@@ -56,7 +56,7 @@ export class Locator {
   }
 }
 
-function readUnackedEntry(text: string): UnackedEntry | null {
+export function readUnackedEntry(text: string): UnackedEntry | null {
   try {
     return parseEntry(text);
   } catch {

@@ -80,17 +80,69 @@ export const QUEUES_OF_DEAD_LETTERS = defineScript({
   reply: reply.record({ cursor: reply.text, queues: reply.list(reply.text) }),
 });
 
+/** A list of messages that a purge has yet to read and delete (detached-lists.ts). */
+export interface DetachedList {
+  readonly id: string;
+  readonly queue: string;
+  /** The name of the app that purges. */
+  readonly app: string;
+  /** When the purge began, in Unix milliseconds. */
+  readonly sinceMs: number;
+  /** The other fields as JSON, as the sorted set `purges` has them. */
+  readonly member: string;
+}
+
 /** Renames a list so that it can be purged. @returns the length of the list */
 export const DETACH_LIST = defineScript({
   file: 'broker/places/lua/detach-list.lua',
-  call: (list: string, newName: string) => ({ keys: [list, newName] }),
+  call: (keys: BrokerKeys, list: string, { id, member }: DetachedList) => ({
+    keys: [list, keys.purging(id), keys.purges],
+    args: [member],
+  }),
   reply: reply.integer,
 });
 
 export const DETACH_DUE = defineScript({
   file: 'broker/places/lua/detach-due.lua',
-  call: (list: string, detached: string, maxCount: number) => ({ keys: [list, detached], args: [maxCount] }),
+  call: (keys: BrokerKeys, list: string, { id, member }: DetachedList, maxCount: number) => ({
+    keys: [list, keys.purging(id), keys.purges],
+    args: [member, maxCount],
+  }),
   reply: reply.record({ read: reply.integer, detached: reply.integer }),
+});
+
+/** @returns the length of the detached list */
+export const DETACH_LIMITED = defineScript({
+  file: 'broker/places/lua/detach-limited.lua',
+  call: (keys: BrokerKeys, { id, queue, member }: DetachedList, fields: readonly string[]) => ({
+    keys: [...originKeys(keys, { place: 'limited', queue }), keys.unacked, keys.purging(id), keys.purges],
+    args: [member, ...fields],
+  }),
+  reply: reply.integer,
+});
+
+export const IDLE_PURGES = defineScript({
+  file: 'broker/places/lua/idle-purges.lua',
+  call: (keys: BrokerKeys, seconds: number) => ({ keys: [keys.purges], args: [seconds] }),
+  reply: reply.list(reply.text),
+});
+
+export const CLAIM_PURGE = defineScript({
+  file: 'broker/places/lua/claim-purge.lua',
+  call: (keys: BrokerKeys, { member }: DetachedList, idleSeconds: number) => ({
+    keys: [keys.purges],
+    args: [member, idleSeconds],
+  }),
+  reply: reply.flag,
+});
+
+export const DELETE_DETACHED = defineScript({
+  file: 'broker/places/lua/delete-detached.lua',
+  call: (keys: BrokerKeys, { id, member }: DetachedList, length: number) => ({
+    keys: [keys.purging(id), keys.purges],
+    args: [member, length],
+  }),
+  reply: reply.ignored,
 });
 
 export const COUNT_EARLY = defineScript({
@@ -123,19 +175,6 @@ export interface Origin {
 function originKeys(keys: BrokerKeys, { place, queue }: Origin): string[] {
   return [keys.unackedIndex, deferredKey(keys, place, queue), keys.waiting(queue), keys.backlog(queue)];
 }
-
-/**
- * Deletes messages that wait for an ETA or a limit.
- * @returns the indexes of those that were still waiting
- */
-export const REMOVE_DEFERRED = defineScript({
-  file: 'broker/places/lua/remove-deferred.lua',
-  call: (keys: BrokerKeys, origin: Origin, fields: readonly string[]) => ({
-    keys: [...originKeys(keys, origin), keys.unacked],
-    args: fields,
-  }),
-  reply: indexes,
-});
 
 export const HOLD_DEFERRED = defineScript({
   file: 'broker/places/lua/hold-deferred.lua',

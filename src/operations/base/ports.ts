@@ -14,6 +14,7 @@ import type { BroadcastOptions, NodeReply } from '../../client/control/mailbox.t
 import type { Past } from './past.ts';
 
 export interface OperationsPorts {
+  readonly appName: string;
   readonly config: Config;
   readonly logger: Logger;
   readonly redis: RedisPort;

@@ -6,7 +6,8 @@
  * were purged.
  */
 import type { Message } from '../../broker/places/place.ts';
-import { base64Forms, Places } from '../../broker/places/places.ts';
+import { base64Forms, Places, type PurgeWatch } from '../../broker/places/places.ts';
+import type { DetachedList } from '../../broker/places/scripts.ts';
 import { followCancelled } from '../../canvas/follow-ups/cancelled.ts';
 import { InvalidTaskError } from '../../errors.ts';
 import { Flags } from '../../features/history/flags.ts';
@@ -35,7 +36,20 @@ const JOB_MARKERS = [...METADATA_MARKERS, CALL_HEADER, '"redelivered"'];
 const MAX_READ_BYTES = 16 * 1024 * 1024;
 
 /** Purges the queues and returns the number of deleted messages. */
-export async function purge(ports: OperationsPorts, queues: readonly string[]): Promise<number> {
+export function purge(ports: OperationsPorts, queues: readonly string[]): Promise<number> {
+  return withWatch(ports, (places, watch) => places.purge(queues, watch, ports.appName));
+}
+
+/** Finishes a purge whose process has died. After an abort, the list stays for another process. */
+export function finishPurge(ports: OperationsPorts, list: DetachedList, signal: AbortSignal): Promise<void> {
+  return withWatch(ports, (places, watch) => places.finishPurge(list, watch), signal);
+}
+
+async function withWatch<Result>(
+  ports: OperationsPorts,
+  run: (places: Places, watch: PurgeWatch) => Promise<Result>,
+  signal?: AbortSignal,
+): Promise<Result> {
   const { redis, settings, config, logger } = ports;
   const { state, exception } = PURGED;
   let failure: unknown;
@@ -67,14 +81,16 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
   };
   const notifyJob = (message: Message): Promise<void> => failFollowers(message).catch(noteFailure);
   const ids: string[] = [];
-  const purged = await new Places(redis, settings).purge(queues, {
+  const result = await run(new Places(redis, settings), {
     containing: [...CANVAS_MARKERS, CHILD_MARK, ...JOB_MARKERS],
     firstBytes: MAX_READ_BYTES,
     needsAll: async () => failure === undefined && (await hasUnstartedJobs(ports).catch(noteFailure)) === true,
-    async onPurged(messages) {
+    async onPurged(messages, sinceMs) {
       for (const { taskId } of messages) if (taskId !== null && ids.length < MAX_PURGED_IDS) ids.push(taskId);
-      const others = failure === undefined ? await endPurgedJobs(ports, messages, notifyJob).catch(noteFailure) : [];
+      const others =
+        failure === undefined ? await endPurgedJobs(ports, messages, sinceMs, notifyJob).catch(noteFailure) : [];
       for (const message of others ?? []) if (failure === undefined) await notify(message).catch(noteFailure);
+      signal?.throwIfAborted();
     },
   });
   // Redis may still be full, which must not make a finished purge fail.
@@ -85,5 +101,5 @@ export async function purge(ports: OperationsPorts, queues: readonly string[]): 
     logger.warn('The jobs, chords and chains of purged tasks could not be ended, and may still be waiting', {
       error: failure,
     });
-  return purged;
+  return result;
 }

@@ -9,7 +9,7 @@ import { followCancelled } from '../../canvas/follow-ups/cancelled.ts';
 import { bodyOf } from '../../canvas/unsent-ids.ts';
 import { untilApplied, type InspectedJob } from '../../features/jobs/store/access/actions.ts';
 import { Members } from '../../features/jobs/store/access/members.ts';
-import { nowIso, type JobStore, type StoredJob } from '../../features/jobs/store/access/store.ts';
+import { nowIso, parseTimestamp, type JobStore, type StoredJob } from '../../features/jobs/store/access/store.ts';
 import { FIELD } from '../../features/jobs/store/format/record.ts';
 import { readStatus } from '../../features/jobs/store/format/status.ts';
 import { finishIdleJob, PURGED, type IdleJobPorts } from '../../features/jobs/store/lifecycle/ending.ts';
@@ -34,10 +34,11 @@ export async function hasUnstartedJobs(ports: OperationsPorts): Promise<boolean>
   return (await unlessUnreachable(ports, store, store.redis.command('EXISTS', ...sets))) !== 0;
 }
 
-/** Returns the other messages, whose chords and chains have not been notified. */
+/** Returns the other messages, whose chords and chains have not been notified. @param sinceMs - when the purge began */
 export async function endPurgedJobs(
   ports: OperationsPorts,
   messages: readonly Message[],
+  sinceMs: number,
   notify: Notify,
 ): Promise<Message[]> {
   const store = await jobStoreOf(ports, ports.revoke);
@@ -50,7 +51,7 @@ export async function endPurgedJobs(
   for (const [at, message] of messages.entries()) {
     const id = ids[at] as string;
     const attempt = async (): Promise<boolean | null> =>
-      endJob(ports, store, await store.actions.inspect(id), message, notify);
+      endJob(ports, store, await store.actions.inspect(id), message, sinceMs, notify);
     const isJob = Number(counts[at]) > 0 || (await registerIfJob(ports, store, message));
     if (!isJob || !(await untilApplied(id, attempt))) others.push(message);
   }
@@ -63,10 +64,14 @@ async function endJob(
   store: JobStore,
   job: InspectedJob,
   purged: Message,
+  sinceMs: number,
   notify: Notify,
 ): Promise<boolean | null> {
   const { id, meta, record } = job.stored;
   const status = readStatus(meta?.status);
+  // A process that finishes a purge meets the jobs that the dead one has ended. They may have been resumed since, so their
+  // chains must not fail again.
+  if ((parseTimestamp(record?.endedAt) ?? -Infinity) >= sinceMs) return true;
   // The message was a new call under the id of a finished job.
   if (meta === null || record?.hasEnded === true || meta.completed_at != null || meta.forgotten === true) return false;
   if (status === 'completed' || status === 'failed') return false;

@@ -1,16 +1,18 @@
 /** What a pause keeps, what the cancel of a paused job releases, and a pause that a worker makes too late. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
+import { DELETE_DETACHED, SEARCH_LIST } from '../../../../src/broker/places/scripts.ts';
 import { CANCEL, FAIL, SHELVE } from '../../../../src/features/jobs/store/access/action-scripts.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, chain, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { JobFinalizer } from '../../../../src/manager/endings.ts';
 import { messageOf } from '../../../../src/manager/sending.ts';
+import { entryText } from '../../../../src/protocol/redelivery.ts';
 import { WholeFloat } from '../../../../src/protocol/values/python-number.ts';
 import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
-import { autoClose, useRedis } from '../../../support/fixture.ts';
+import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { shelve } from '../../../support/job-writes.ts';
-import { calls, named, Proxy } from '../../../support/proxy.ts';
+import { calls, named, Proxy, type Matcher } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { checkTwice } from '../../../support/upkeep.ts';
 import { until } from '../../../support/until.ts';
@@ -270,6 +272,103 @@ describe.each(['stored', 'only in the queue'])(
     });
   },
 );
+
+describe('a purge that dies after it has detached the messages', () => {
+  const broker = new BrokerKeys();
+  const leftovers = () => command('KEYS', 'celeriac:purg*');
+  const isFinished = () => until('the end of the purge', async () => ((await leftovers()) as string[]).length === 0);
+  const finishers = {
+    'the next purge': () => manager.app.control.purge(),
+    'a worker of the app': () => workerOf('shop', 'other'),
+    'a worker of the queue': () => workerOf('other', 'celery'),
+  };
+
+  function workerOf(name: string, queue: string): Promise<void> {
+    const settings = { brokerUrl: url, resultBackend: url, taskDefaultQueue: queue, celeriacLeaseSeconds: 1 };
+    const app = autoClose(new Celeriac(name, settings));
+    app.configure({ logger: keepingLogger() });
+    return testWorker(app).start();
+  }
+
+  async function sendJobAndChain(): Promise<void> {
+    const { app } = manager;
+    await create();
+    await chain(app.signature('first', { taskId: 'first' }), app.signature('next', { taskId: 'rest' })).applyAsync();
+  }
+
+  async function dieAt(matches: Matcher): Promise<void> {
+    const proxy = await Proxy.start(url);
+    const reached = proxy.hold('command', matches);
+    // The held command never arrives, and the purge fails only when the test closes its app.
+    appAt(proxy.url)
+      .control.purge()
+      .catch(() => undefined);
+    await reached;
+  }
+
+  async function expectEnded(): Promise<void> {
+    await isFinished();
+    expect((await manager.getJob(ID)).status).toBe('cancelled');
+    await expect(manager.app.asyncResult('rest').get({ timeout: 5 })).rejects.toThrow('purged');
+  }
+
+  test.each(Object.entries(finishers))('is finished by %s', async (_name, finish) => {
+    await sendJobAndChain();
+    await dieAt(calls(SEARCH_LIST));
+    await finish();
+    await expectEnded();
+    await until('the history', async () => (await command('ZCARD', 'celeriac:history:purged')) === 2);
+  });
+
+  test('is finished in a paused queue', async () => {
+    await sendJobAndChain();
+    await manager.app.control.pauseQueue('celery', { timeout: 0.1 });
+    await dieAt(calls(SEARCH_LIST));
+    await manager.app.control.purge();
+    await expectEnded();
+  });
+
+  test('is finished for messages that waited for a limit', async () => {
+    await sendJobAndChain();
+    for (const field of ['a', 'b']) {
+      await command('HSET', broker.unacked, field, entryText((await command('RPOP', 'celery')) as string, 'celery'));
+      for (const set of [broker.unackedIndex, broker.waiting('celery')])
+        await command('ZADD', set, '9000000000', field);
+    }
+    await dieAt((words) => words.includes(keys.meta(ID)));
+    await manager.app.control.purge();
+    await expectEnded();
+  });
+
+  test.each(Object.entries(finishers).slice(0, 2))(
+    'leaves a full Redis to %s, which frees it',
+    async (name, finish) => {
+      await sendJobAndChain();
+      const limit = (bytes: number) => command('CONFIG', 'SET', 'maxmemory', String(bytes));
+      onCleanup(() => limit(0));
+      await limit(1);
+      await dieAt(calls(SEARCH_LIST));
+      expect([name, await command('LLEN', 'celery')]).toEqual([name, 0]);
+      await finish();
+      await isFinished();
+    },
+  );
+
+  test('does not fail the chain again of a job that it has failed, and that was resumed since', async () => {
+    const worker = await work(pauseItself);
+    const first = manager.app.signature('import', { args: ['a.csv'], taskId: ID });
+    await chain(first, manager.app.signature('import', { taskId: 'rest' })).applyAsync();
+    await isShelved();
+    await worker.stop();
+    const id = await manager.resumeJob(ID);
+    await dieAt(calls(DELETE_DETACHED));
+    await manager.resumeJob(id);
+    await command('RENAME', 'celery', 'kept');
+    await manager.app.control.purge();
+    await isFinished();
+    expect(await manager.app.asyncResult('rest').state()).toBe('PENDING');
+  });
+});
 
 describe("a job's pythonLock", () => {
   const isLocked = async (): Promise<boolean> => (await command('EXISTS', LOCK)) === 1;
