@@ -299,11 +299,13 @@ describe('a purge that dies after it has detached the messages', () => {
   async function dieAt(matches: Matcher): Promise<void> {
     const proxy = await Proxy.start(url);
     const reached = proxy.hold('command', matches);
-    // The held command never arrives, and the purge fails only when the test closes its app.
-    appAt(proxy.url)
-      .control.purge()
-      .catch(() => undefined);
-    await reached;
+    const purging = appAt(proxy.url).control.purge();
+    const held = await reached;
+    // The purge stands still until the test is over.
+    onCleanup(() => {
+      held.pass();
+      return purging;
+    });
   }
 
   async function expectEnded(): Promise<void> {
