@@ -42,6 +42,12 @@ test.each([
   );
 });
 
+test('a job is refused without a result backend', async () => {
+  const { app } = openShop(server.freshDb(), { resultBackend: 'disabled' });
+  app.task('import', { job: true }, () => null);
+  await expect(startWorker(app)).rejects.toThrow('task "import" is a job, which needs a result backend');
+});
+
 test("onDuplicate: 'join' works with task_ignore_result if the task stores its own results", async () => {
   const { app, start } = openShop(server.freshDb(), { taskIgnoreResult: true });
   const task = app.task('report', { ...JOIN, ignoreResult: false }, (id: number, label: string) => `${id} ${label}`);

@@ -9,6 +9,7 @@ import { fleetPortsOf } from '../../../../src/operations/health/reading/ports.ts
 import { runTask } from '../../../../src/testing/run-task.ts';
 import type { RevokedPayload } from '../../../../src/types.ts';
 import { deferred } from '../../../../src/util/async/deferred.ts';
+import { tempFolder } from '../../../support/cleanup.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { untilRecording } from '../../../support/history.ts';
 import { keyOf, startJobApi, type JobApi } from '../../../support/job-api.ts';
@@ -206,7 +207,8 @@ test('the claim of a signal does not bring back the record of a job that is forg
 });
 
 test('waitFor throws without a Redis result backend, except under runTask', async () => {
-  const plain = autoClose(new Celeriac('plain', { brokerUrl: url, resultBackend: '' }));
+  const resultBackend = `db+sqlite:///${join(tempFolder(), 'results.db')}`;
+  const plain = autoClose(new Celeriac('plain', { brokerUrl: url, resultBackend }));
   plain.configure({ logger: keepingLogger([]) });
   const failure = deferred<unknown>();
   const job = plain.task('approve', JOB, (task) =>
