@@ -418,7 +418,7 @@ sys.modules['sqlite3'] = None`);
     const ended = await shop.adopt('--verify');
     expect([ended.code, linesOf('FAILED', ended)]).toEqual([
       1,
-      [expect.stringMatching(/^Python opens its result backend: .*sqlite3.*\. Install that module[^.]*\.$/u)],
+      [expect.stringMatching(/^Python opens its result backend, if any: .*sqlite3.*\. Install that module[^.]*\.$/u)],
     ]);
   });
 

@@ -29,7 +29,7 @@ export async function checkBackends(checker: Checker, sides: readonly Side[]): P
     const connect = async (): Promise<void> => {
       if (await side.connectBackend()) storing.push(side);
     };
-    if (!(await checker.check(`${side.name} opens its result backend`, 'backend', connect)))
+    if (!(await checker.check(`${side.name} opens its result backend, if any`, 'backend', connect)))
       return 'a result backend cannot be opened';
   }
   if (storing.length === sides.length) return null;
