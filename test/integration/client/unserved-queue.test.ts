@@ -2,11 +2,12 @@
  * A caller is informed if its task waits in a queue that no worker consumes, but not if a worker has already taken the
  * task.
  */
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { Celeriac, chain, group } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
+import { testWorker } from '../../support/worker.ts';
 
 const server = useRedis();
 
@@ -49,4 +50,15 @@ test('a timeout error says when the task is due, if that is in the future', asyn
     expect(await errorOf(app.sendTask('remind', { eta }))).toContain('not due until 2100-01-01T00:00:00.000Z, its eta');
   for (const options of [{ eta: new Date(0) }, { countdown: 0.01 }, { eta: '2100-01-01T00:00:00' }])
     expect(await errorOf(app.sendTask('remind', options))).toMatch(/not ready after 0.05 s$/u);
+});
+
+test.each([
+  [false, 1],
+  [true, 0],
+])('a worker with isIsolated %s starts %i watches for unserved queues', async (isIsolated, watches) => {
+  const app = autoClose(new Celeriac('shop', { brokerUrl: server.freshDb() }));
+  app.configure({ logger: keepingLogger() });
+  const watch = jest.spyOn(app, 'watchFollowUps');
+  await testWorker(app, { isIsolated }).start();
+  expect(watch).toHaveBeenCalledTimes(watches);
 });
