@@ -6,6 +6,7 @@ import { beforeAll, expect, test } from '@jest/globals';
 import { build } from 'esbuild';
 import { execFile } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { Celeriac } from '../../../src/index.ts';
@@ -89,6 +90,18 @@ async function newProject(name: string, install: string): Promise<string> {
   return project;
 }
 
+/** Makes the project's libsql write its version to a file when it is loaded, because that happens in a process without output. */
+function traceLibsql(project: string): string {
+  const [entry, trace] = [createRequire(join(project, APP)).resolve('libsql'), join(project, 'loaded-libsql')];
+  const source = readFileSync(entry, 'utf8');
+  const line = `\nrequire('node:fs').writeFileSync(${JSON.stringify(trace)}, require('./package.json').version);`;
+  rmSync(trace, { force: true });
+  // pnpm links the file to its store, so it is replaced instead of changed.
+  rmSync(entry);
+  writeFileSync(entry, source.replace(line, '') + line);
+  return trace;
+}
+
 /** Runs a worker from outside the project, and checks that it uses the project's packages. */
 async function expectOwnPackages(
   project: string,
@@ -96,6 +109,7 @@ async function expectOwnPackages(
 ): Promise<void> {
   const [sink, port, url] = [await startSentrySink(), await freePort(), server.freshDb()];
   const client = autoClose(new Celeriac('client', { brokerUrl: url }));
+  const trace = traceLibsql(project);
   const worker = await start(
     folder,
     `${command} -A ${join(project, app)} worker -l info -P ${pool} -c 1 --metrics-port ${port}`,
@@ -111,7 +125,7 @@ async function expectOwnPackages(
   const errors = sink.errors.map(({ user, exception }) => `${user?.id}: ${exception.values[0]?.value}`);
   expect(errors.sort()).toEqual(users.map((user) => `${user}: 9.90 declined`));
   expect(worker.output()).not.toMatch(/found no/);
-  expect(new Set(worker.output().match(/(?<=loaded libsql@)\S+/g))).toEqual(new Set([OWN_VERSIONS.libsql]));
+  expect(readFileSync(trace, 'utf8')).toBe(OWN_VERSIONS.libsql);
 }
 
 test(
