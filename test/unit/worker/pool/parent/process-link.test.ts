@@ -21,3 +21,14 @@ test.each<[error: string, property: 'execArgv' | 'execPath', value: string | str
   await until('the exit is reported', () => exits.length > 0);
   expect(exits).toMatchObject([{ exitCode: null, signal: null, reason: expect.stringContaining(error) }]);
 });
+
+test("a terminated child's programs get one SIGTERM, however often the child is killed", async () => {
+  const kill = jest.spyOn(process, 'kill');
+  onCleanup(() => kill.mockRestore());
+  let hasExited = false;
+  const handlers = { frame: () => undefined, exit: () => void (hasExited = true) };
+  const link = processLauncher(1)({ name: 'ForkPoolWorker-1', heapMebibytes: null }, handlers);
+  for (const signal of ['SIGTERM', 'SIGKILL', 'SIGKILL'] as const) link.kill(signal);
+  await until('the exit is reported', () => hasExited);
+  expect(kill.mock.calls.filter(([, signal]) => signal === 'SIGTERM')).toEqual([[-Number(link.pid), 'SIGTERM']]);
+});
