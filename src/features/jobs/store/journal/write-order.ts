@@ -15,6 +15,9 @@ interface Write<Reply> {
 export class WriteOrder<Reply> {
   /** In the order of their calls. */
   readonly #open: Write<Reply>[] = [];
+  #sends = 0;
+  /** The number of the latest send among the writes that have ended. */
+  #lastEnded = 0;
 
   /** Calls `attempt` at once. It must be safe to repeat. */
   run(attempt: () => Promise<Reply>): Promise<Reply> {
@@ -26,23 +29,34 @@ export class WriteOrder<Reply> {
   }
 
   #send(write: Write<Reply>): void {
+    const number = (this.#sends += 1);
     write.hasOvertaken = false;
     orRejection(write.attempt).then(
       (reply) => {
-        write.hasOvertaken = write !== this.#open[0];
-        if (write.hasOvertaken) return;
-        this.#end(write);
-        write.resolve(reply);
+        // Replies that arrive together may be passed on in any order. So a write that was sent before the repeat of an
+        // earlier one has overtaken that, even if its reply comes later.
+        write.hasOvertaken = write !== this.#open[0] || number < this.#lastEnded;
+        if (!write.hasOvertaken) {
+          this.#end(write, number);
+          write.resolve(reply);
+        }
+        this.#repeatFirst();
       },
       (error: unknown) => {
-        this.#end(write);
+        this.#end(write, number);
         write.reject(error);
+        this.#repeatFirst();
       },
     );
   }
 
-  #end(write: Write<Reply>): void {
+  #end(write: Write<Reply>, number: number): void {
     this.#open.splice(this.#open.indexOf(write), 1);
+    this.#lastEnded = Math.max(this.#lastEnded, number);
+  }
+
+  /** Repeats the first writes, as far as they have overtaken. */
+  #repeatFirst(): void {
     for (const next of this.#open) {
       if (!next.hasOvertaken) return;
       this.#send(next);

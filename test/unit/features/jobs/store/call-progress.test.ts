@@ -3,6 +3,7 @@ import { MemoryKeyValue } from '../../../../../src/backend/key-value.ts';
 import type { ProgressValues } from '../../../../../src/backend/progress.ts';
 import { Progress } from '../../../../../src/features/jobs/store/journal/call-progress.ts';
 import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/format/keys.ts';
+import { deferred } from '../../../../../src/util/async/deferred.ts';
 
 test('a write does not overtake one that still waits for its call', async () => {
   const values = new MemoryKeyValue();
@@ -35,4 +36,27 @@ test.each([
   const outcomes = await Promise.allSettled(['a', 'b', 'c'].map((text) => progress.write(text)));
   expect(outcomes.map(({ status }) => status)).toEqual([fails ? 'rejected' : 'fulfilled', 'fulfilled', 'fulfilled']);
   expect(applied).toEqual(expected);
+});
+
+test('a write whose reply comes after that of a later repeat is repeated too', async () => {
+  const applied: string[] = [];
+  const [first, third] = [deferred<undefined>(), deferred<undefined>()];
+  const values: ProgressValues = {
+    async progress(_address, action) {
+      const text = action.kind === 'write' ? action.checkpoint : '';
+      if (text === 'a') await first.promise;
+      const isRepeat = applied.includes(text);
+      applied.push(text);
+      if (text === 'c' && !isRepeat) await third.promise;
+      return { checkpoint: null, fields: {} };
+    },
+  };
+  const progress = new Progress({ id: 'id', keys: STANDARD_KEYS, values: () => values, call: () => 'call' });
+  const [a, b, c] = ['a', 'b', 'c'].map((text) => progress.write(text));
+  await new Promise(setImmediate);
+  first.resolve(undefined);
+  await Promise.all([a, b]);
+  third.resolve(undefined);
+  await c;
+  expect(applied).toEqual(['b', 'c', 'a', 'b', 'c']);
 });
