@@ -1,5 +1,6 @@
 /** Measures how full a Redis server is, and defines the levels at which workers change their behavior (README.md). */
 import { RedisReplyError } from '../../errors.ts';
+import { sleep } from '../../util/async/sleep.ts';
 import { isOutOfMemory } from '../base/classify-error.ts';
 import type { RedisPort } from '../base/port.ts';
 import { evictionOf, infoFields, infoText, type Eviction } from '../connection/server-info.ts';
@@ -56,6 +57,14 @@ export async function checkMemory(
 ): Promise<{ readonly isNearLimit: boolean; readonly usage: MemoryUsage | null }> {
   const [usage, isRefusing] = await Promise.all([readUsage(redis), refusesWrites(redis, absentKey)]);
   return { usage, isNearLimit: isRefusing || (usage !== null && usage.used >= usage.limit * NEAR_LIMIT) };
+}
+
+/** Waits until the server has freed the keys that UNLINK has deleted, for at most 10 seconds. */
+export async function untilFreed(redis: RedisPort): Promise<void> {
+  for (let checks = 0; checks < 200; checks += 1) {
+    if (!(Number(infoFields(await infoText(redis, 'memory')).get('lazyfree_pending_objects')) > 0)) return;
+    await sleep(50);
+  }
 }
 
 /** Returns how many bytes the server may use at most, given its usage when it first refused a write. */

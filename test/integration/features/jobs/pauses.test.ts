@@ -273,6 +273,21 @@ describe.each(['stored', 'only in the queue'])(
   },
 );
 
+test('a purge ends the job and the chain among the messages that have filled Redis', async () => {
+  const { app } = manager;
+  await create();
+  await chain(app.signature('first'), app.signature('next', { taskId: 'rest' })).applyAsync();
+  await Promise.all(Array.from({ length: 200 }, () => app.sendTask('large', { args: ['x'.repeat(50_000)] })));
+  const [, used] = /used_memory:(\d+)/u.exec((await command('INFO', 'memory')) as string) ?? [];
+  onCleanup(() => command('CONFIG', 'SET', 'maxmemory', '0'));
+  await command('CONFIG', 'SET', 'maxmemory', String(Number(used) - 5_000_000));
+  await expect(app.sendTask('refused')).rejects.toThrow(/memory/u);
+
+  expect(await app.control.purge()).toBe(202);
+  expect((await manager.getJob(ID)).status).toBe('cancelled');
+  await expect(app.asyncResult('rest').get({ timeout: 5 })).rejects.toThrow('purged');
+});
+
 describe('a purge that dies after it has detached the messages', () => {
   const broker = new BrokerKeys();
   const leftovers = () => command('KEYS', 'celeriac:purg*');
