@@ -379,7 +379,17 @@ print(json.dumps(chord([echo.s(1), app.signature('new', task_id='part')], echo.s
     await Promise.all([old.stop(), work(release)]);
     await run(app, 'new', 20);
     await shows(['dead-letters']);
-    for await (const { id } of app.deadLetters.each({ limit: 10_000 })) await app.deadLetters.requeue([id]);
+    // A requeue imports its code on demand, which Jest refuses once another concurrent test has ended.
+    await promisify(execFile)(process.execPath, [
+      CLI,
+      '-b',
+      url,
+      '--result-backend',
+      url,
+      'dead-letter',
+      'requeue',
+      '--all',
+    ]);
     await shows([]);
   });
 

@@ -437,6 +437,7 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
       gate('slow').resolve();
       await sendChain('label', 'slow');
       await until('the failure', async () => (await app.asyncResult('slow-end').state()) === 'FAILURE');
+      await until('the kept failure', async () => (await app.history.get('slow'))?.state === 'FAILURE');
       const [search, why] = [deferred<undefined>(), /\/slow-end\/why/u];
       await page.route(why, (request) => search.promise.then(() => request.continue()).catch(() => undefined));
       onCleanup(() => (search.resolve(undefined), page.unroute(why)));
