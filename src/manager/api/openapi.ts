@@ -45,7 +45,9 @@ function requestOf({ method, path, access, input, docs = {} }: Operation): NonNu
   if (input === undefined) return request;
   if (method !== 'post') return { ...request, query: input };
   const required = !input.safeParse({}).success;
-  return { ...request, body: { required, content: { 'application/json': { schema: input } } } };
+  // Some clients write null if they have no body, and routes.ts reads it as none.
+  const schema = required ? input : input.nullable();
+  return { ...request, body: { required, content: { 'application/json': { schema } } } };
 }
 
 function responsesOf(operation: Operation): RouteConfig['responses'] {
