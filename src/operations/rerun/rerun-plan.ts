@@ -3,7 +3,8 @@
  * sources that has it: the hold of a dead worker, the record of its run, the failures that celeriac workers keep, the dead
  * letters, or a result stored with `result_extended`. Arguments are never reconstructed from a `repr`.
  */
-import type { DeadLetters } from '../../broker/admin/dead-letters.ts';
+import type { DeadLetterFinder } from '../../broker/admin/dead-letter-finder.ts';
+import type { DeadLetter } from '../../broker/admin/dead-letters.ts';
 import { newDeliveryTag } from '../../broker/base/delivery-tag.ts';
 import { priorityStep } from '../../broker/base/priorities.ts';
 import { unsentTasks, type UnsentTask } from '../../canvas/follow-ups/unsent-tasks.ts';
@@ -45,7 +46,7 @@ import { rejectOtherScope, requireScope, resultNote } from './rerun-scope.ts';
 /** The searches that the reruns of one request share. */
 export interface Searches {
   readonly sourceQueues: SourceQueues;
-  readonly deadLetters: ReturnType<DeadLetters['finder']>;
+  readonly deadLetters: Pick<DeadLetterFinder<DeadLetter>, 'find'>;
 }
 
 export interface RerunPorts extends NeverRanPorts, Searches {
