@@ -21,13 +21,14 @@ const [, TENANT_TABLE = ''] =
 
 const MOVED = `import { existsSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
+import { currentTask } from 'celeriac';
 import pg from 'pg';
 import { note } from '../python-tasks.js';
 import { app } from '../tasks.js';
 import { tenantTable } from '../tenant-table.js';
 
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
-const title = async (id) => (await pool.query(\`SELECT title FROM \${tenantTable('billing_invoice')} WHERE id = $1\`, [id])).rows[0].title;
+const title = async (id) => (await pool.query(\`SELECT title FROM \${tenantTable(currentTask(), 'billing_invoice')} WHERE id = $1\`, [id])).rows[0].title;
 let runs = 0;
 
 app.task('billing.title', title);
