@@ -7,8 +7,10 @@
  */
 import { item, makeOrCheck, openProgram, saveDump } from '../lib/dumps.mjs';
 import { until } from '../lib/processes.mjs';
+import { openRedis } from '../lib/resp.mjs';
 
-// While the dump is made, each job saves a checkpoint and fails. A job is named after the mark of that checkpoint.
+// While the dump is made, each job saves a checkpoint and fails. A job is named after the mark of that checkpoint, but
+// only formats 13 to 15 have the mark `hook`.
 const PROGRAM = `
 import { Celeriac, JobManager } from 'celeriac';
 export const app = new Celeriac('shop');
@@ -33,7 +35,9 @@ async function report(task) {
   return [before, (await task.checkpoint.load()).current];
 }
 
-job('progress', (task) => task.progress(2, 4), async (task) => [(await task.checkpoint.load()).current, await list(task)]);
+job('progress', (task) => task.progress(2, 4), async (task) => [(await task.checkpoint.load()).current, await list(task)], {
+  checkpointOnProgress: isMaking || undefined,
+});
 job('handler', (task) => task.checkpoint.save({ current: 2, total: 4, timestamp: new Date().toISOString() }), list);
 job('hook', () => null, report, { onFailure: (task) => task.checkpoint.save({ note: 'failed' }) });
 `;
@@ -63,7 +67,12 @@ async function check(server) {
 
   await item('progress, which a list ignores', () => resumed('progress'), [2, [0, 1, 2, 3]]);
   await item("a handler's position with the fields of progress", () => resumed('handler'), [2, 3]);
-  await item("a hook's note, which progress replaces", () => resumed('hook'), [{ note: 'failed' }, 3]);
+  const results = await openRedis(server.port, 1);
+  const isMarked = JSON.parse(await results.call('GET', 'checkpoint:hook')).saved_by === 'hook';
+  await item("a hook's note, which progress replaces if it has that mark", () => resumed('hook'), [
+    { note: 'failed' },
+    isMarked ? 3 : null,
+  ]);
   await manager.close();
   await app.close();
 }

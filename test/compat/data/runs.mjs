@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * Checks the data that format 16 added to the broker: the run records of a dead worker, the time of a canvas, and a beat's
- * last runs. The Python lock of a paused job is here too.
+ * Checks the data that format 16 added to the broker: the run records of a dead worker, the time of a canvas, an
+ * interrupted purge, and a beat's last runs. The Python lock of a paused job is here too.
  *
  *   node runs.mjs <built checkout>                      opens each runs.rdb beside this file
  *   node runs.mjs <built checkout> --make <folder>      makes one
@@ -32,6 +32,7 @@ app.task('locked', { bind: true, job: true, pythonLock: { library: 'celery-once'
 });
 
 export async function sendCanvases() {
+  await chain(echo.si(4).set({ queue: 'purged' }), echo.si(5).set({ taskId: 'after-purged' })).applyAsync();
   await chain(echo.si(1), echo.si(2).set({ taskId: 'revoked', queue: 'later' })).applyAsync();
   await chain(hang.si().set({ taskId: 'lost', linkError: errback.si() }), echo.si(3).set({ taskId: 'after' })).applyAsync();
 }
@@ -70,6 +71,11 @@ async function make(server, file) {
   await app.close();
   await worker.stop('SIGKILL');
 
+  // The purge cannot read the list that it has detached, and so leaves it as a crash would.
+  await broker.call('ACL', 'SETUSER', 'default', '-lrange');
+  await program.command('purge', '-f', '-Q', 'purged').ended;
+  await reach('the purge is unfinished', () => broker.call('ZCARD', 'celeriac:purges'));
+
   // Only the log tells of the revoke, as after three hours. Workers would delete the records after 7 days.
   await broker.call('DEL', 'celeriac:revoked', 'celeriac:revoked-messages', 'celeriac:expiry');
   await broker.call('ZADD', 'celeriac:revoke-checks', 'inf', 'later');
@@ -98,6 +104,7 @@ async function check(server) {
   };
 
   await item('a step of a chain that was sent before its revoke', () => errorOf('revoked'), 'TaskRevokedError');
+  await item('the chain of a task in an interrupted purge', () => errorOf('after-purged'), 'TaskRevokedError');
   await item("a beat's last runs, without its file", uncounted, 0);
   await item('the Python lock of a paused job, which a cancel releases', cancelled, [1, 0]);
   await item('the run record of a dead worker', () => errorOf('lost'), 'WorkerLostError');
