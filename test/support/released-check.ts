@@ -6,7 +6,7 @@ import { isReleaseRun } from './release-run.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 
-/** The folder in test/compat/data of each format, from format 1 on. The last is that of the previous release. */
+/** The folder in test/compat/data of each format, from format 1 on. The last is that of the latest release. */
 export const DUMPS = [
   'b8a4c1d',
   '04f51eb',
@@ -23,11 +23,12 @@ export const DUMPS = [
   '36df844',
   'aee8393',
   'e0f87f7',
+  '9d50594',
 ].map((folder, index) => ({ format: index + 1, folder }));
 
 /**
  * Returns the dumps to open with the check of what the formats `first` to `last` have added. A release run opens all
- * that have such data. Other runs open those of these formats, which are the oldest, and that of the previous release.
+ * that have such data. Other runs open those of these formats, which are the oldest, and that of the latest release.
  */
 export const dumpsFor = (first: number, last = first) =>
   DUMPS.filter(({ format }) => format >= first && (isReleaseRun || format <= last || format === DUMPS.length));
