@@ -45,7 +45,7 @@ function requestOf({ method, path, access, input, docs = {} }: Operation): NonNu
   if (input === undefined) return request;
   if (method !== 'post') return { ...request, query: input };
   const required = !input.safeParse({}).success;
-  // Some clients write null if they have no body, and routes.ts reads it as none.
+  // Some clients write null if they have no body, and the routes read it as none.
   const schema = required ? input : input.nullable();
   return { ...request, body: { required, content: { 'application/json': { schema } } } };
 }
