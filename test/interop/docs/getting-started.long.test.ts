@@ -110,6 +110,7 @@ async function expectOwnPackages(
   const [sink, port, url] = [await startSentrySink(), await freePort(), server.freshDb()];
   const client = autoClose(new Celeriac('client', { brokerUrl: url }));
   const trace = traceLibsql(project);
+  writeFileSync(join(project, 'results.db'), '');
   const worker = await start(
     folder,
     `${command} -A ${join(project, app)} worker -l info -P ${pool} -c 1 --metrics-port ${port}`,
