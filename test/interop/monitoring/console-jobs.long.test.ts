@@ -433,18 +433,18 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     });
 
     test("the first task's error is not shown as its own while the search runs", async () => {
-      declined.add('slow');
-      gate('slow').resolve();
-      await sendChain('label', 'slow');
-      await until('the failure', async () => (await app.asyncResult('slow-end').state()) === 'FAILURE');
-      await until('the kept failure', async () => (await app.history.get('slow'))?.state === 'FAILURE');
-      const [search, why] = [deferred<undefined>(), /\/slow-end\/why/u];
+      declined.add('jam');
+      gate('jam').resolve();
+      await sendChain('label', 'jam');
+      await until('the failure', async () => (await app.asyncResult('jam-end').state()) === 'FAILURE');
+      await until('the kept failure', async () => (await app.history.get('jam'))?.state === 'FAILURE');
+      const [search, why] = [deferred<undefined>(), /\/jam-end\/why/u];
       await page.route(why, (request) => search.promise.then(() => request.continue()).catch(() => undefined));
       onCleanup(() => (search.resolve(undefined), page.unroute(why)));
-      await operator.open('jobs/slow-end');
+      await operator.open('jobs/jam-end');
       await operator.sees('Looking for the task…');
       expect(await page.locator('main').innerText()).not.toMatch(/no paper|Restart/u);
-      await operator.open('tasks/slow-end');
+      await operator.open('tasks/jam-end');
       await page.getByRole('heading', { name: 'Canvas' }).waitFor();
       expect(await page.locator('.explanation').count()).toBe(0);
       expect(await page.locator('main').innerText()).not.toMatch(/Traceback|Run again/u);
