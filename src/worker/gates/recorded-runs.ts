@@ -3,6 +3,7 @@
  *
  *   the run                           gets its record     if another worker has failed it as lost, its outcome
  *   has an errback, chain or chord    with its ack        is dropped, because those have reacted to the failure
+ *   has none, but stores STARTED      with its ack        replaces the failure
  *   has none                          after one second    replaces the failure
  *
  * So a short task without follow-ups costs Redis nothing. The record is deleted before the outcome is stored. In the
@@ -61,8 +62,10 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
   /** Acknowledges a message before its run. Resolves to false if it was no longer this worker's. */
   ackEarly(request: Request): Promise<boolean> {
     this.#timer ??= setTimeout(() => this.#check(), RECORD_AFTER_MS).unref();
-    const { delivery, body } = request;
-    if (hasNoFailureFollowUps(body.embed) || this.#ports.channel.isBroadcast(delivery)) return request.ackEarly();
+    const { delivery, body, type } = request;
+    // Without a record, a task whose worker dies in its first second would stay STARTED forever.
+    const isPlain = hasNoFailureFollowUps(body.embed) && !type.trackStarted;
+    if (isPlain || this.#ports.channel.isBroadcast(delivery)) return request.ackEarly();
     this.#instances.add(delivery.instance);
     return request
       .ackEarly(nameOf(request))

@@ -148,6 +148,18 @@ test('a short task without follow-ups gets no record', async () => {
   expect(await s.redis.command('KEYS', 'celeriac:runn*')).toEqual([]);
 });
 
+test('a task that stores STARTED gets its record with its ack, so it fails however soon its worker dies', async () => {
+  const s = await shop({ taskTrackStarted: true });
+  s.proxy.fail(calls(UPDATE_RUNS));
+  await s.client.sendTask('pay', { taskId: 'tracked' });
+  await s.running(1);
+  expect(await s.records()).toMatchObject([{ id: 'tracked' }]);
+  s.proxy.fail(null);
+  await s.cutOff();
+  await s.endGrace();
+  await expect(s.failure('tracked')).rejects.toThrow(DIED);
+});
+
 test('a worker that returns too late drops the outcome of a task with follow-ups, and stores that of a plain one', async () => {
   const s = await shop();
   await Promise.all([
