@@ -122,7 +122,7 @@ describe('events and results', () => {
     `'t.fail_late', fails=True`,
     `'t.fail_ignored', fails=True`,
     `'t.expected', fails=True`,
-    `'t.err_id'`,
+    `'t.err_id', fails=True`,
     `'t.exhausted', fails=True`,
     `'t.ignore'`,
     `'t.reject'`,
@@ -133,7 +133,7 @@ describe('events and results', () => {
     `'t.nobody_knows', again=True, group_id='g', parent_id='p'`,
     `'t.echo', expires=-5`,
     `'t.echo', eta='nonsense'`,
-    `'t.hold', soft_time_limit=1`,
+    `'t.hold', soft_time_limit=1, fails=True`,
   ])("events and result match Celery's for the call (%s)", (task) => expectTheSame(`answer = play(${task})`));
 
   test.each([
