@@ -16,6 +16,8 @@ export interface Waiter {
   readonly own: Carrier;
   /** The job's carrier. */
   readonly carrier: Carrier;
+  /** True if the carrier has sent its retry or replacement, and so will not run again. */
+  readonly isContinued: boolean;
 }
 
 const MAX_WAITERS = 1000;
@@ -59,9 +61,9 @@ export class BacklogSearch {
 }
 
 /** Another copy proves nothing. */
-function isMessageOfJob({ taskId, envelope }: Found, { request, own, carrier }: Waiter): boolean {
+function isMessageOfJob({ taskId, envelope }: Found, { request, own, carrier, isContinued }: Waiter): boolean {
   const { headers, properties } = envelope;
   if (taskId !== request.id || properties['delivery_tag'] === own.tag) return false;
   const isReplacement = Number(headers['replaced_task_nesting'] ?? 0) > request.headers.replacedTaskNesting;
-  return isReplacement || isLaterAttempt(headers) || properties['delivery_tag'] === carrier.tag;
+  return isReplacement || isLaterAttempt(headers) || (!isContinued && properties['delivery_tag'] === carrier.tag);
 }

@@ -10,6 +10,8 @@ export interface CopyFacts {
   readonly isNewCall: boolean;
   /** The job has not ended, and its message is in `unacked` or shelved. */
   readonly hasMessage: boolean;
+  /** The carrier has sent its retry or replacement, which may end, and have its result forgotten, before the carrier's ack. */
+  readonly isContinued: boolean;
   /** A worker that is not known to be dead runs the job after an early ack. */
   readonly runsAcknowledged: boolean;
   /** The job's latest run has reached an outcome. A lost process, a revoke of a waiting job or a Python worker does not count. */
@@ -25,7 +27,7 @@ export interface CopyFacts {
 /** `search` asks the caller to find out `isInBacklog`, and to call again. */
 export function verdictOf(facts: CopyFacts): 'runs' | 'dropped' | 'waits' | 'search' {
   if (facts.isCarrier) return 'runs';
-  if (!facts.isNewCall && (facts.hasMessage || facts.hasFinishedRun)) return 'dropped';
+  if (!facts.isNewCall && ((facts.hasMessage && !facts.isContinued) || facts.hasFinishedRun)) return 'dropped';
   // A new call would share the journal with the call before it, and skip its steps.
   if (facts.hasMessage || facts.runsAcknowledged) return 'waits';
   if (facts.isOver) return 'runs';
