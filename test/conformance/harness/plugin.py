@@ -76,6 +76,22 @@ def after_subscription(original):
     return on_wait_for_pending
 
 
+def with_parent_check(original):
+    """Celery's get() looks for a parent's error before it subscribes, and after each wait for a message.
+
+    If the parent and the result both fail in between, 5.7 never waits, and raises the result's error
+    instead of the parent's.
+    """
+    def _wait_for_pending(self, *args, on_interval=None, **kwargs):
+        has_waited = False
+        for event in original(self, *args, on_interval=on_interval, **kwargs):
+            has_waited = True
+            yield event
+        if on_interval and not has_waited:
+            on_interval()
+    return _wait_for_pending
+
+
 @pytest.fixture(scope='session')
 def celery_session_worker(celery_session_app, celery_includes, celery_class_tasks):
     """Counterpart: celery.contrib.pytest.celery_session_worker."""
@@ -139,6 +155,7 @@ def pytest_configure(config):
     flush_after(result.AsyncResult, 'get')
     flush_after(result.ResultSet, 'get')
     ResultConsumer.on_wait_for_pending = after_subscription(ResultConsumer.on_wait_for_pending)
+    ResultConsumer._wait_for_pending = with_parent_check(ResultConsumer._wait_for_pending)
 
 
 def read_excluded():
