@@ -103,6 +103,13 @@ test('a program that ignores TERM is killed, even if the worker shuts down first
   await until('the program to end', () => !isRunning((runs[0] as Run).pid));
 });
 
+test('a program gets one TERM if both it and its pool process outlive that', async () => {
+  const { runs } = await stopAll(['terminate.outlives'], { TERM_HANDLER: 'stays' });
+  const { pid, notes, appNotes } = runs[0] as Run;
+  await until('the program to end', () => !isRunning(pid));
+  expect([notes(), appNotes()]).toEqual([['term'], ['handled']]);
+});
+
 test("in the pool threads, the hard limit stops a program through the task's signal, before its input ends", async () => {
   const [broker, notes] = [server.freshDb(), join(tempFolder(), 'notes')];
   const { app } = openShop(broker);

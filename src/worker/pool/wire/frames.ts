@@ -78,6 +78,8 @@ export const FRAME = {
   handlesTerm: 27,
   /** Reports that the child had programs when it received SIGTERM, so they may have died of it. */
   programsSignaled: 28,
+  /** Reports that the child has sent a terminate's SIGTERM to its programs, and has outlived it. */
+  obeyedTerm: 29,
 } as const;
 
 export interface Frame {
