@@ -43,7 +43,7 @@ import { Stopping } from './stopping.ts';
 import { checkFilter } from '../util/values/filter.ts';
 import { refuseUnsent } from './unsent.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
-import { sleep } from '../util/async/sleep.ts';
+import { pause } from '../util/async/sleep.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
 import { errorMessage } from '../util/values/error-message.ts';
 import { sendValue, type SentValue } from '../features/jobs/store/lifecycle/job-values.ts';
@@ -271,7 +271,7 @@ export class JobManager {
     // The worker stores the task's result first and then marks the job as finished in the job's own keys. Wait for that
     // second write, because it would recreate some of the keys that are deleted below.
     for (const startMs = performance.now(); isClosing(stored) && performance.now() - startMs < CLOSING_MS;) {
-      await sleep(POLL_INTERVAL_MS);
+      await pause(POLL_INTERVAL_MS);
       stored = await store.readOne(id);
     }
     // The history is erased first. If this call fails in between, the job still exists, so the call can be repeated.

@@ -11,7 +11,7 @@ import { isCancelled } from '../features/jobs/store/format/meta.ts';
 import { FIELD } from '../features/jobs/store/format/record.ts';
 import { FINAL_STATUSES, PAUSED } from '../features/jobs/store/format/status.ts';
 import { lastSuccessor } from '../features/jobs/store/resumes/current-job.ts';
-import { sleep } from '../util/async/sleep.ts';
+import { pause } from '../util/async/sleep.ts';
 import type { JobFinalizer } from './endings.ts';
 import { isHalfCancelled, type Job } from './job.ts';
 import { indexJobs } from './python-resumes.ts';
@@ -80,7 +80,7 @@ export class Stopping {
     for (const startMs = performance.now(); ;) {
       const found = await this.#ports.reader.inspectExisting(id);
       if (!isEnding(found) || performance.now() - startMs > ENDING_MS) return found;
-      await sleep(POLL_INTERVAL_MS);
+      await pause(POLL_INTERVAL_MS);
     }
   }
 

@@ -8,7 +8,7 @@ import { SUCCESS } from '../../protocol/states.ts';
 import { withoutScript } from '../../redis/base/errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { Chunker } from '../../util/async/chunker.ts';
-import { sleep } from '../../util/async/sleep.ts';
+import { pause } from '../../util/async/sleep.ts';
 import type { ChordEnd, ChordPart, Chords, AddPartReply } from '../chords.ts';
 import type { MetaCodec } from '../meta-codec.ts';
 import type { ResultKeys } from './keys.ts';
@@ -84,7 +84,7 @@ export class RedisChords implements Chords {
       // 'busy' means that all header tasks have finished, but another worker has the lock for sending the chord's body.
       // That worker may die before it sends the body, so keep asking until it has finished or its lock has expired.
       const { signal } = this.#options.retryContext;
-      await sleep(BUSY_PAUSE_MS, signal);
+      await pause(BUSY_PAUSE_MS, signal);
       if (signal.aborted) throw new BackendError(`chord ${groupId} not completed: the result backend is closed`);
     }
   }

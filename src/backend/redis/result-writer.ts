@@ -26,7 +26,7 @@ import { BackendError, RedisReplyError } from '../../errors.ts';
 import { JSON_ONLY, type Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { SUCCESS, WAITING_STATES } from '../../protocol/states.ts';
-import { sleep } from '../../util/async/sleep.ts';
+import { pause, sleep } from '../../util/async/sleep.ts';
 import { Outage } from './outage.ts';
 import { withoutScript } from '../../redis/base/errors.ts';
 import { isTransientReply, isFixableReply } from '../../redis/base/classify-error.ts';
@@ -369,7 +369,7 @@ export class ResultWriter {
     const pauseMs = this.#outage.onFailedAttempt(reason);
     if (this.#queue.length === 0) return;
     this.#wake = new AbortController();
-    await sleep(pauseMs, this.#wake.signal);
+    await pause(pauseMs, this.#wake.signal);
     this.#wake = null;
   }
 

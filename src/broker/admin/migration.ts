@@ -22,7 +22,7 @@ import { validateEnvelope } from '../../protocol/validate-envelope.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { requireServer, serverInfo, type ServerInfo } from '../../redis/connection/server-info.ts';
-import { sleep } from '../../util/async/sleep.ts';
+import { pause } from '../../util/async/sleep.ts';
 import { Bindings } from '../routing/bindings.ts';
 import { Transfers, type Transfer } from './transfers.ts';
 import { EntryReader, unmarked } from '../holding/entries.ts';
@@ -148,7 +148,7 @@ class Migration {
       for (const queue of queues) await this.#migrateDeferred('parked', queue.name);
       for (const queue of queues) await this.#migrateDeferred('limited', queue.name);
       for (let idleSince = Date.now(); !this.#isDone() && Date.now() - idleSince < idleSeconds * 1000;) {
-        await sleep(POLL_MS, signal);
+        await pause(POLL_MS, signal);
         const before = this.#count;
         for (const queue of queues) await this.#migrateLists(queue.name);
         if (this.#count > before) idleSince = Date.now();

@@ -1,6 +1,6 @@
 /** Measures how full a Redis server is, and defines the levels at which workers change their behavior (README.md). */
 import { RedisReplyError } from '../../errors.ts';
-import { sleep } from '../../util/async/sleep.ts';
+import { pause } from '../../util/async/sleep.ts';
 import { isOutOfMemory } from '../base/classify-error.ts';
 import type { RedisPort } from '../base/port.ts';
 import { evictionOf, infoFields, infoText, type Eviction } from '../connection/server-info.ts';
@@ -63,7 +63,7 @@ export async function checkMemory(
 export async function untilFreed(redis: RedisPort): Promise<void> {
   for (let checks = 0; checks < 200; checks += 1) {
     if (!(Number(infoFields(await infoText(redis, 'memory')).get('lazyfree_pending_objects')) > 0)) return;
-    await sleep(50);
+    await pause(50);
   }
 }
 

@@ -30,7 +30,7 @@ beforeAll(async () => {
 /** Runs the code as a separate program, in which `app` is defined. */
 function script(code: string, redis = url) {
   const source = `
-    import { Celeriac, group, JobManager } from ${JSON.stringify(dist)};
+    import { Celeriac, chain, group, JobManager } from ${JSON.stringify(dist)};
     const app = new Celeriac('script', { brokerUrl: ${JSON.stringify(redis)}, resultBackend: ${JSON.stringify(redis)} });
     ${code}`;
   const child = spawn(process.execPath, ['--input-type=module', '-e', source], {
@@ -97,4 +97,17 @@ test('a script that has lost Redis gets a connection error from its next send, a
   await until('the script has sent', () => running.output().includes('sent'));
   await own.kill();
   expect(await running.ended).toEqual({ code: 0, output: 'sent\nBrokerConnectionError' });
+});
+
+test('a script stays alive while a full Redis refuses to end the chain that it has purged', async () => {
+  const own = `${(await startServer()).url}/0`;
+  const running = script(
+    `await chain(app.signature('first'), app.signature('next', { taskId: 'rest' })).applyAsync();
+     await app.broker.command('CONFIG', 'SET', 'maxmemory', '1');
+     console.log('purged', await app.control.purge(), await app.asyncResult('rest').state());`,
+    own,
+  );
+  await until('the refusal', () => running.output().includes('cannot write results'));
+  await testPort(own).command('CONFIG', 'SET', 'maxmemory', '0');
+  expect(await running.ended).toEqual({ code: 0, output: expect.stringMatching(/purged 1 FAILURE$/u) });
 });
