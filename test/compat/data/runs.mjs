@@ -83,7 +83,8 @@ async function make(server, file) {
 }
 
 async function check(server) {
-  const program = await openProgram(PROGRAM, server, 'celery,later');
+  // A worker reads the log only for a canvas that is old enough for its revoke to expire, and the dump may be new.
+  const program = await openProgram(PROGRAM, server, 'celery,later', { CELERY_WORKER_REVOKE_EXPIRES: '1' });
   const { app, manager } = program;
   const broker = await openRedis(server.port, 0);
   const errorOf = (id) =>
@@ -91,6 +92,11 @@ async function check(server) {
       .asyncResult(id)
       .get({ timeout: 60 })
       .catch(({ excType, name }) => excType ?? name);
+  // The revoke itself has stored REVOKED, which a run would overwrite.
+  const revoked = async () => {
+    await program.worker.says(/revoked task: echo\[revoked\]|echo\[revoked\] succeeded/);
+    return errorOf('revoked');
+  };
   const cancelled = async () => {
     const before = await broker.call('EXISTS', LOCK);
     await manager.cancelJob('locked');
@@ -103,7 +109,7 @@ async function check(server) {
     return (await broker.call('LLEN', 'beat')) - counted;
   };
 
-  await item('a step of a chain that was sent before its revoke', () => errorOf('revoked'), 'TaskRevokedError');
+  await item('a step of a chain that was sent before its revoke', revoked, 'TaskRevokedError');
   await item('the chain of a task in an interrupted purge', () => errorOf('after-purged'), 'TaskRevokedError');
   await item("a beat's last runs, without its file", uncounted, 0);
   await item('the Python lock of a paused job, which a cancel releases', cancelled, [1, 0]);
