@@ -131,7 +131,7 @@ export async function generate(input, output) {
     cwd: inRoot(),
     platform: 'node',
     tsconfig: false,
-    transform: { target: 'node20.19' },
+    transform: { target: 'node26' },
     logLevel: 'warn',
     ...input,
   });

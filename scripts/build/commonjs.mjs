@@ -1,9 +1,9 @@
 /*
  * Generates the CommonJS entry points: a small wrapper next to each ES module that package.json exports for `require`.
  *
- * Node.js can require ES modules since 20.19, so `require` and `import` return the same objects. TypeScript's `node16`
- * mode does not allow that, so the wrappers have their own declarations. Jest's `require` cannot do it before Node.js
- * 24.9, so under Jest the wrappers load the same code from one CommonJS bundle, dist/jest.cjs.
+ * Node.js can require ES modules, so `require` and `import` return the same objects. TypeScript's `node16`
+ * mode does not allow that, so the wrappers have their own declarations. Jest's `require` does it only with
+ * --experimental-vm-modules, so without that the wrappers load the same code from one CommonJS bundle, dist/jest.cjs.
  */
 import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
@@ -11,7 +11,7 @@ import { inRoot } from '../bootstrap/paths.mjs';
 import { generate, sourcePlugins } from './bundle.mjs';
 
 /** ESM-only dependencies. Jest cannot require them, so they are bundled into dist/jest.cjs. */
-const ESM_ONLY = ['uuid'];
+const ESM_ONLY = ['cockatiel', 'uuid'];
 const FOR_JEST = 'jest.cjs';
 const ALL_ENTRIES = '\0entries';
 
@@ -87,9 +87,8 @@ function wrapperOf(module, forJest, name, names) {
 try {
   module.exports = require('${module}');
 } catch (error) {
-  if (process.env.JEST_WORKER_ID !== undefined) module.exports = module.require('${forJest}')['${name}'];
-  else if (error.code !== 'ERR_REQUIRE_ESM') throw error;
-  else throw new Error('To require celeriac takes Node.js 20.19, 22.12 or later; import works in all', { cause: error });
+  if (process.env.JEST_WORKER_ID === undefined) throw error;
+  module.exports = module.require('${forJest}')['${name}'];
 }
 0 && (module.exports = { ${names.join(', ')} });
 `;

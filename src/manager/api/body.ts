@@ -6,7 +6,7 @@
 import { promisify } from 'node:util';
 import { brotliDecompress, gunzip, inflate } from 'node:zlib';
 import type { Request } from 'express';
-import getRawBody from 'raw-body';
+import getRawBody, { type RawBodyError } from 'raw-body';
 import { decodeText } from '../../config/read-text.ts';
 import { DecodeError, InputError } from '../../errors.ts';
 import { loads } from '../../protocol/serializers/json.ts';
@@ -30,7 +30,7 @@ export async function readJsonBody(request: Request, limit: number): Promise<voi
     (cause: unknown) => {
       // Discard the rest, so that the client does not block while sending and can receive the error response.
       request.resume();
-      const isTooLarge = (cause as getRawBody.RawBodyError).status === 413;
+      const isTooLarge = (cause as RawBodyError).status === 413;
       throw isTooLarge ? tooLarge(limit) : httpError(400, 'the connection closed before the body was complete');
     },
   );

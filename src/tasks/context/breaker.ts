@@ -60,7 +60,7 @@ export function breakerPolicy(name: string, options: CircuitBreakerOptions): Cir
   let policy: Promise<{ execute: <Result>(work: () => Result | PromiseLike<Result>) => Promise<Result> }> | undefined;
   const createPolicy = async () => {
     const { ConsecutiveBreaker, circuitBreaker: make, handleWhen } = await import('cockatiel');
-    const counts = (error: Error): boolean =>
+    const counts = (error: unknown): boolean =>
       // A task throws Retry, Ignore, Reject or Pause to tell the worker what to do next. They do not show that the
       // protected service is failing, so they do not count toward opening the breaker.
       !isRetry(error) &&

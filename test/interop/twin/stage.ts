@@ -30,7 +30,7 @@ export class Monitor {
     let rest = Buffer.alloc(0);
     this.#socket = connect(port, '127.0.0.1');
     this.#socket.write('MONITOR\r\n');
-    this.#socket.on('data', (data) => {
+    this.#socket.on('data', (data: Buffer) => {
       rest = Buffer.concat([rest, data]);
       for (let end = rest.indexOf('\r\n'); end !== -1; end = rest.indexOf('\r\n')) {
         this.#hear(rest.subarray(0, end).toString('latin1'));
