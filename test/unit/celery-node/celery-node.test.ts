@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import celery, { createClient, createWorker } from '../../../src/celery-node/celery-node.ts';
 import { settingsOf } from '../../../src/celery-node/conf.ts';
 import { parseRedisTarget } from '../../../src/redis/address/url.ts';
@@ -102,11 +102,11 @@ describe('conf', () => {
     ['redis:///2', { address: { host: 'localhost', port: 6379 } }],
     ['redis+socket:///run/r@1/r.sock', { socketPath: '/run/r@1/r.sock' }],
     ['redis+socket:///run/redis.sock', { socketPath: '/run/redis.sock' }],
-  ])('every user name and password of printable ASCII is added to %s unchanged', (url, server) => {
+  ])('every user name and password of printable ASCII is added to %s unchanged', async (url, server) => {
     // Random characters seldom form an escape.
     const escape = fc.stringMatching(/^%[\dA-Fa-f]{2}$/u);
     const text = fc.string({ unit: fc.oneof(fc.stringMatching(/^[ -~]$/u), escape), minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.option(text), text, (username, password) => {
         const options = { username, password };
         const { brokerUrl, resultBackend } = settingsOf(

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { resolveConfig } from '../../../src/config/config.ts';
@@ -51,12 +51,12 @@ test('an integer that a number cannot hold stays exact', () => {
   ]);
 });
 
-test('any JSON without long integers is read as JSON.parse reads it', () => {
+test('any JSON without long integers is read as JSON.parse reads it', async () => {
   const property = fc.property(fc.json({ stringUnit: 'binary' }), (text) => {
     fc.pre(!/\d{16}/u.test(text));
     expect(parseLenientJson(text)).toEqual(JSON.parse(text));
   });
-  fc.assert(property, { seed: 1, numRuns: 300 });
+  await fc.assert(property, { seed: 1, numRuns: 300 });
 });
 
 test('a duplicate key in a settings file causes a warning that names the file and the line', () => {

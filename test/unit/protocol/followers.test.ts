@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { followersOf } from '../../../src/protocol/followers.ts';
 
 const task = (id: string, options = {}) => ({ task: 't', options: { task_id: id, ...options } });
@@ -25,7 +25,7 @@ test("followersOf lists only the first task of a chord's body as a direct succes
   expect(edges({ chord, callbacks: [{ task: 'without an id' }] })).toEqual(['first>a of g', 'a>b']);
 });
 
-test('followersOf does not throw on malformed signatures, and returns no more tasks than its limit', () => {
+test('followersOf does not throw on malformed signatures, and returns no more tasks than its limit', async () => {
   const key = fc.constantFrom(
     'subtask_type',
     'kwargs',
@@ -37,7 +37,7 @@ test('followersOf does not throw on malformed signatures, and returns no more ta
     'chord',
     'chain',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.anything({ key, values: [fc.constantFrom('chain', 'group', 'chord', null, 1)] }), (value) => {
       expect(followersOf('a', 'g', { callbacks: value, chain: value, chord: value }, 3).length).toBeLessThanOrEqual(3);
     }),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DecodeError } from '../../../src/errors.ts';
 import {
   entryText,
@@ -53,8 +53,8 @@ const anyEnvelope = envelopes(fc.option(members, { nil: undefined }), [
 ]);
 
 describe('markRedelivered', () => {
-  test('sets both redelivered flags in any envelope', () => {
-    fc.assert(
+  test('sets both redelivered flags in any envelope', async () => {
+    await fc.assert(
       fc.property(anyEnvelope, (raw) => {
         const expected = JSON.parse(raw) as Record<string, Record<string, unknown>>;
         const headers = (expected['headers'] ??= {});
@@ -68,9 +68,9 @@ describe('markRedelivered', () => {
     );
   });
 
-  test('changes the message text in at most two spots, and leaves the rest identical', () => {
+  test('changes the message text in at most two spots, and leaves the rest identical', async () => {
     const flag = /(, )?"redelivered": true/g;
-    fc.assert(
+    await fc.assert(
       fc.property(envelopes(members, [undefined]), (raw) => {
         // The edit can be reversed only if both objects exist and have no flag yet.
         fc.pre(raw.includes('"headers"') && raw.includes('"delivery_info"') && !raw.includes('elivered":'));
@@ -81,8 +81,8 @@ describe('markRedelivered', () => {
     );
   });
 
-  test('is idempotent', () => {
-    fc.assert(
+  test('is idempotent', async () => {
+    await fc.assert(
       fc.property(anyEnvelope, (raw) => {
         const marked = markRedelivered(raw);
         expect(markRedelivered(marked)).toBe(marked);
@@ -137,8 +137,8 @@ describe('unwrapEntry', () => {
   const pieces = fc.constantFrom(ENVELOPE, ', "", "', '"', '\\', ']', '[', ', ', 'other', '"other"]', ' ', 'é');
   const text = fc.array(pieces, { maxLength: 6 }).map((parts) => parts.join(''));
 
-  test('returns any message unchanged, with the queue that it came from', () => {
-    fc.assert(
+  test('returns any message unchanged, with the queue that it came from', async () => {
+    await fc.assert(
       fc.property(text, text, (raw, queue) => {
         expect(unwrapEntry(entryText(raw, queue))).toEqual({ raw, queue });
         const bytes = Buffer.from(`[${raw}, "", ${JSON.stringify(queue)}]`).toString('latin1');
@@ -147,8 +147,8 @@ describe('unwrapEntry', () => {
     );
   });
 
-  test('a crafted message cannot change the route of its unacked entry', () => {
-    fc.assert(
+  test('a crafted message cannot change the route of its unacked entry', async () => {
+    await fc.assert(
       fc.property(text, (tail) => {
         let route = ['', 'celery'];
         try {
@@ -176,8 +176,8 @@ describe('unwrapEntry', () => {
 });
 
 describe('parseEntry', () => {
-  test('returns the message and the queue that entryText wrote', () => {
-    fc.assert(
+  test('returns the message and the queue that entryText wrote', async () => {
+    await fc.assert(
       fc.property(anyEnvelope, fc.string({ unit: 'grapheme' }), (raw, queue) => {
         const entry = entryText(raw, queue);
         expect(parseEntry(entry)).toEqual({ raw, exchange: '', routingKey: queue });

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ReceivedEvent } from '../../../../src/events/receiver.ts';
 import { changeOf, maskedTraceback } from '../../../../src/features/history/changes.ts';
 import { incrementsOf } from '../../../../src/features/history/counters.ts';
@@ -36,8 +36,8 @@ test('truncated text ends with an ellipsis, even if the cut is inside a secret',
   expect(maskedText("{'password': 'hunter2 hunter2'}", 24, [])).toBe("{'password': '********'...");
 });
 
-test('a secret of any shape is hidden, wherever the text is cut', () => {
-  fc.assert(
+test('a secret of any shape is hidden, wherever the text is cut', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.string(), fc.nat(200), (other, noise, most) => {
       const text = pyRepr({ other: JSON.stringify(other).length, password: [noise, other, 'hunter2'], after: 1 });
       expect(maskedText(text, most, [])).not.toContain('hunter');
@@ -57,7 +57,7 @@ test('a secret in a long traceback is masked wherever the traceback is cut, and 
   }
 });
 
-test('an event with fields of any type is stored or dropped, and never throws', () => {
+test('an event with fields of any type is stored or dropped, and never throws', async () => {
   const fields = [
     'uuid',
     'name',
@@ -72,7 +72,7 @@ test('an event with fields of any type is stored or dropped, and never throws', 
     'celeriac_sent_at',
   ];
   const noise = fc.dictionary(fc.constantFrom(...fields), fc.anything());
-  fc.assert(
+  await fc.assert(
     fc.property(
       noise,
       fc.constantFrom('task-received', 'task-succeeded'),

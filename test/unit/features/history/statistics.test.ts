@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { originOf } from '../../../../src/features/history/error-origin.ts';
 import { groupFailures, groupIdOf } from '../../../../src/features/history/error-groups.ts';
 import { matcherOf } from '../../../../src/features/history/query.ts';
@@ -10,9 +10,9 @@ import { pack, unpack, type NamedRow } from '../../../../src/features/history/st
 import { addEncoded, countRun, RUNS_BY_NAME } from '../../../../src/features/history/statistics/runs.ts';
 import { Tracker, type Occurrence } from '../../../../src/features/history/tracker.ts';
 
-test('a quantile of merged histograms is within the stated accuracy', () => {
+test('a quantile of merged histograms is within the stated accuracy', async () => {
   const durations = fc.array(fc.double({ min: 0.001, max: 1e6, noNaN: true }), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(durations, fc.constantFrom(0.5, 0.95), (values, share) => {
       const halves: histograms.Histogram[] = [0, 1].map(() => ({ first: 0, counts: [] }));
       const [sum, other] = halves as [histograms.Histogram, histograms.Histogram];
@@ -26,9 +26,9 @@ test('a quantile of merged histograms is within the stated accuracy', () => {
   );
 });
 
-test('statistics rows with any names and integers are unchanged after encoding and decoding', () => {
+test('statistics rows with any names and integers are unchanged after encoding and decoding', async () => {
   const numbers = fc.array(fc.integer({ min: -(2 ** 51), max: 2 ** 51 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.record({ name: fc.string({ unit: 'binary' }), numbers })), (rows) => {
       const unpacked: NamedRow[] = [];
       unpack(pack(rows), (name, values) => unpacked.push({ name, numbers: [...values] }));
@@ -38,10 +38,10 @@ test('statistics rows with any names and integers are unchanged after encoding a
   );
 });
 
-test('adding encoded rows gives the same sum as adding the rows', () => {
+test('adding encoded rows gives the same sum as adding the rows', async () => {
   const kind = fc.constantFrom('started', 'succeeded', 'failed', 'retried', 'waited');
   const runs = fc.array(fc.record({ kind, seconds: fc.double({ min: 0, max: 1e5, noNaN: true }) }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(runs), (buckets) => {
       const [sum, encodedSum] = [RUNS_BY_NAME.empty(), [] as number[]];
       for (const occurrences of buckets) {

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   applyChange,
   type Change,
@@ -59,8 +59,8 @@ test.each<[string, Story, Partial<TaskRecord>]>([
   ['a retry that waits', retried.slice(0, 4), { state: 'RETRY', worker: 'one' }],
 ])(
   'the history orders the steps of %s correctly, despite clock skew and out-of-order events',
-  (_name, story, expected) => {
-    fc.assert(
+  async (_name, story, expected) => {
+    await fc.assert(
       fc.property(arrivals(story), (changes) => {
         const task = fold(changes);
         expect(storyOf(task)).toEqual(story);

@@ -1,6 +1,6 @@
 /** Pickle without Python: limits, damaged input and the writer's classes. test/interop/protocol/pickle.test.ts compares with Python. */
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   DateTime,
   Decimal,
@@ -29,11 +29,11 @@ const typed = [
   new Map<unknown, unknown>([[1, Buffer.of(255)]]),
 ];
 
-test('values round-trip through dumpPickle and loadPickle', () => {
+test('values round-trip through dumpPickle and loadPickle', async () => {
   const values = fc
     .anything({ withBigInt: false, stringUnit: 'binary' })
     .map((value): unknown => JSON.parse(JSON.stringify([value])));
-  fc.assert(
+  await fc.assert(
     fc.property(values, fc.bigInt(), fc.double(), (value, wide, float) => {
       const expected = [value, Number.isSafeInteger(Number(wide)) ? Number(wide) : wide, float];
       expect(loadPickle(dumpPickle([value, wide, float]))).toEqual(expected);
@@ -44,11 +44,11 @@ test('values round-trip through dumpPickle and loadPickle', () => {
   expect(loadPickle(dumpPickle('a\ud800b\udfff😀'))).toBe('a\ud800b\udfff😀');
 });
 
-test('loading a corrupt pickle returns a value or throws DecodeError, never another error', () => {
+test('loading a corrupt pickle returns a value or throws DecodeError, never another error', async () => {
   const whole = dumpPickle({ status: 'FAILURE', result: typed, more: [2n ** 70n, 1.5, null] });
   const damage = fc.array(fc.tuple(fc.nat(whole.length - 1), fc.nat(255)), { minLength: 1, maxLength: 4 });
   let refused = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(damage, (changes) => {
       const data = Buffer.from(whole);
       for (const [at, byte] of changes) data[at] = byte;

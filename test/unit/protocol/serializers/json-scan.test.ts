@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DecodeError } from '../../../../src/errors.ts';
 import {
   expectEnd,
@@ -20,15 +20,15 @@ const accepts = (accept: () => unknown): boolean => {
 };
 
 describe('the JSON scanner', () => {
-  test('accepts whatever JSON.stringify writes, indented or not', () => {
-    fc.assert(
+  test('accepts whatever JSON.stringify writes, indented or not', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), fc.constantFrom('', ' ', '\t'), (value, indent) => {
         expect(() => scan(JSON.stringify(value, null, indent))).not.toThrow();
       }),
     );
   });
 
-  test('agrees with JSON.parse on randomly corrupted text', () => {
+  test('agrees with JSON.parse on randomly corrupted text', async () => {
     const broken = fc
       .tuple(
         fc.jsonValue(),
@@ -41,7 +41,7 @@ describe('the JSON scanner', () => {
         const position = at % (text.length + 1);
         return text.slice(0, position) + insert + text.slice(position + cut);
       });
-    fc.assert(
+    await fc.assert(
       fc.property(broken, (text) => {
         expect([text, accepts(() => scan(text))]).toEqual([text, accepts(() => JSON.parse(text))]);
       }),

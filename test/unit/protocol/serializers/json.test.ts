@@ -1,6 +1,6 @@
 import { createContext, runInContext } from 'node:vm';
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DecodeError, EncodeError } from '../../../../src/errors.ts';
 import { dumps, loads } from '../../../../src/protocol/serializers/json.ts';
 import { registerType } from '../../../../src/protocol/serializers/json-types.ts';
@@ -231,8 +231,8 @@ const anything = fc.anything({
 const exact = (value: unknown): string => dumps(value);
 
 describe('JSON property tests', () => {
-  test('values round-trip through dumps and loads', () => {
-    fc.assert(
+  test('values round-trip through dumps and loads', async () => {
+    await fc.assert(
       fc.property(anything, (value) => {
         const text = dumps(value);
         const back = loads(text);
@@ -244,8 +244,8 @@ describe('JSON property tests', () => {
     );
   });
 
-  test('dumps writes ASCII that JSON.parse reads back to the same value', () => {
-    fc.assert(
+  test('dumps writes ASCII that JSON.parse reads back to the same value', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const text = dumps(value);
         expect(text).toMatch(/^[ -~]*$/);
@@ -255,7 +255,7 @@ describe('JSON property tests', () => {
     );
   });
 
-  test('any text gives a value or a DecodeError, never another error', () => {
+  test('any text gives a value or a DecodeError, never another error', async () => {
     const pieces = fc.constantFrom(
       '{',
       '}',
@@ -278,7 +278,7 @@ describe('JSON property tests', () => {
       '\u0000',
       'null',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.string({ unit: 'binary' }),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ConfigError, ContentDisallowedError, DecodeError, EncodeError } from '../../../../src/errors.ts';
 import {
   acceptSet,
@@ -179,7 +179,7 @@ describe('msgpack', () => {
     expect(() => decodePayload('abc', 'application/x-msgpack', 'binary', msgpack)).toThrow(DecodeError);
   });
 
-  test('round-trips values, and does not crash on random bytes', () => {
+  test('round-trips values, and does not crash on random bytes', async () => {
     const values = fc.anything({
       key: fc.string({ unit: 'grapheme' }),
       values: [
@@ -193,8 +193,8 @@ describe('msgpack', () => {
       ],
       maxDepth: 4,
     });
-    fc.assert(fc.property(values, (value) => expect(unpack(pack(value))).toEqual(value)));
-    fc.assert(
+    await fc.assert(fc.property(values, (value) => expect(unpack(pack(value))).toEqual(value)));
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         try {
           unpack(Buffer.from(bytes));

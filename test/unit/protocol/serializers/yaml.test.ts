@@ -1,6 +1,6 @@
 /** YAML against tables that PyYAML 6.0.3 made (test/fixtures/python). */
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DecodeError, EncodeError } from '../../../../src/errors.ts';
 import { dumps, loads } from '../../../../src/protocol/serializers/json.ts';
 import { DateTime, Decimal, PlainTime, Uuid } from '../../../../src/protocol/values/typed-values.ts';
@@ -57,7 +57,7 @@ describe('loadYaml reads what PyYAML safe_load reads', () => {
     expect(() => loadYaml(yaml)).toThrow(DecodeError);
   });
 
-  test('any text gives a value or a DecodeError, never another error', () => {
+  test('any text gives a value or a DecodeError, never another error', async () => {
     const pieces = fc.constantFrom(
       '- ',
       'a',
@@ -88,7 +88,7 @@ describe('loadYaml reads what PyYAML safe_load reads', () => {
       '\\',
       '%',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(pieces, { maxLength: 12 }), (parts) => {
         try {
           loadYaml(parts.join(''));
@@ -140,7 +140,7 @@ describe('dumpYaml', () => {
     expect(() => dumpYaml(list)).toThrow(/contains itself/);
   });
 
-  test('round-trips values through loadYaml', () => {
+  test('round-trips values through loadYaml', async () => {
     const values = fc.anything({
       key: fc.oneof(
         fc.string(),
@@ -161,7 +161,7 @@ describe('dumpYaml', () => {
       ],
       maxDepth: 4,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(values, (value) => {
         expect(loadYaml(dumpYaml(value))).toEqual(value);
       }),

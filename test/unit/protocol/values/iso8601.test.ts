@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   toAwareIsoString,
   isoformat,
@@ -70,9 +70,9 @@ describe('parseIso8601', () => {
   });
 });
 
-test('timestamps from 1830 to 2109 round-trip to the microsecond with any offset', () => {
+test('timestamps from 1830 to 2109 round-trip to the microsecond with any offset', async () => {
   const micros = fc.integer({ min: -(2 ** 42), max: 2 ** 42 });
-  fc.assert(
+  await fc.assert(
     fc.property(micros, fc.integer({ min: 0, max: 999 }), fc.integer({ min: -1439, max: 1439 }), (ms, us, offset) => {
       const text = isoformat(ms + us / 1000, offset);
       const instant = parseIso8601(text);

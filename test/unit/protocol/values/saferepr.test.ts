@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pyRepr, Tuple } from '../../../../src/protocol/values/python-repr.ts';
 import { saferepr } from '../../../../src/protocol/values/saferepr.ts';
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from '../../../../src/protocol/values/typed-values.ts';
@@ -87,15 +87,15 @@ describe('pyRepr', () => {
 });
 
 describe('saferepr', () => {
-  test('agrees with pyRepr where nothing is long, deep or escaped', () => {
+  test('agrees with pyRepr where nothing is long, deep or escaped', async () => {
     const flat = fc.array(
       fc.oneof(fc.integer(), fc.double(), fc.boolean(), fc.constant(null), fc.stringMatching(/^[a-z ]*$/)),
     );
-    fc.assert(fc.property(flat, (value) => saferepr(value, null) === pyRepr(value)));
+    await fc.assert(fc.property(flat, (value) => saferepr(value, null) === pyRepr(value)));
   });
 
-  test('keeps its output within about twice the length limit', () => {
-    fc.assert(
+  test('keeps its output within about twice the length limit', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), fc.integer({ min: 1, max: 200 }), (value, maxLength) => {
         const text = saferepr(value, maxLength);
         // One token may pass the limit by its quotes and dots; then follow ", ..." and the brackets of three levels.
@@ -104,10 +104,10 @@ describe('saferepr', () => {
     );
   });
 
-  test('counts a surrogate pair as one character, in every kind of token', () => {
+  test('counts a surrogate pair as one character, in every kind of token', async () => {
     const valueOf = (text: string): unknown => [text, { [text]: 1 }, Symbol(text), new Map([[[text], 2]]), 'the end'];
     const words = fc.string({ unit: fc.constantFrom('x', ' ', "'", '§') });
-    fc.assert(
+    await fc.assert(
       fc.property(words, fc.integer({ min: 1, max: 90 }), (text, maxLength) => {
         const plain = saferepr(valueOf(text), maxLength);
         expect(saferepr(valueOf(text.replaceAll('§', '😀')), maxLength)).toBe(plain.replaceAll('§', '😀'));

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { maskedPositions, maskedText } from '../../../../src/util/values/masked-text.ts';
 import { pyRepr } from '../../../../src/protocol/values/python-repr.ts';
 
@@ -89,7 +89,7 @@ test.each([
   expect(maskedText(text, 1024, [])).toBe(masked);
 });
 
-test('a secret inside a string is masked, and its neighbors survive, also when the text is masked again', () => {
+test('a secret inside a string is masked, and its neighbors survive, also when the text is masked again', async () => {
   const forms = [
     (secret: string) => `https://x.example/cb?a=left&token=${encodeURIComponent(secret)}&b=right`,
     (secret: string) => `left right ?token=${encodeURIComponent(secret)}`,
@@ -102,7 +102,7 @@ test('a secret inside a string is masked, and its neighbors survive, also when t
   ];
   const secrets = fc.stringMatching(/^[a-z][\w/+!$*~.-]{0,8}hunter[\w/+]{0,8}={0,2}$/u);
   const neighbors = fc.stringMatching(/^[a-c '",()[\]{}\\]{0,12}$/u);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...forms), secrets, neighbors, neighbors, (form, secret, before, after) => {
       const masked = maskedText(pyRepr({ before, value: form(secret), after }), 1024, []);
       expect(masked).not.toContain('hunter');
