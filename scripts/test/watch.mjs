@@ -1,6 +1,5 @@
 /*
- * `npm test -- --watch`: repeats a run whenever a file changes. It polls Git, which knows what to ignore. Node.js 20
- * has no reliable recursive `fs.watch` on Linux.
+ * `npm test -- --watch`: repeats a run whenever a file changes. It polls Git, which knows what to ignore.
  */
 import { once } from 'node:events';
 import { statSync } from 'node:fs';

@@ -12,7 +12,7 @@ const isServing = isService(process.argv);
 handleClosedPipes(isServing);
 if (isServing) installEarlyStop();
 else raiseOomScore();
-// On Node.js 22 and later, cache compiled modules in the temporary directory to speed up later starts.
+// Cache compiled modules in the temporary directory to speed up later starts. Deno lacks this function.
 (nodeModule as { enableCompileCache?: () => unknown }).enableCompileCache?.();
 const { runCommandLine } = await import('./command-line.ts');
 await runCommandLine(process.argv.slice(2));

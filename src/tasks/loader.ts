@@ -315,9 +315,7 @@ function flatten(namespace: Record<string, unknown>): Record<string, unknown> {
     : { ...namespace, ...exports, default: inner };
 }
 
-/**
- * Node 20 does not mark CommonJS modules, so a default export that contains an app is assumed to be `module.exports`.
- */
+/** A default export that contains an app is read like `module.exports`. */
 function looksLikeModule(value: object): boolean {
   return Object.values(value).some(isApp);
 }

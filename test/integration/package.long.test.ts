@@ -187,6 +187,7 @@ test('ioredis, commander and uuid are imported, and the bill of materials lists 
     components: [
       copy('@dagrejs/dagre', page),
       copy('@exodus/bytes', 'dist/util/encoding.cjs'),
+      copy('cockatiel', 'dist/jest.cjs'),
       copy('msgpackr', 'dist/util/msgpackr.cjs'),
       copy('preact', page),
       copy('swagger-ui-dist', 'dist/manager/api/swagger-ui/swagger-ui-bundle.js'),

@@ -21,7 +21,7 @@ export function dropPrivileges({ uid, gid, umask }: Identity): void {
   if (umask !== undefined) process.umask(umask);
   if (uid === undefined && gid === undefined) return;
   const { setuid, setgid } = process;
-  // `process.initgroups` is missing from the type definitions for Node.js 20.
+  // `process.initgroups` is missing from Node's type definitions.
   const initgroups = Reflect.get(process, 'initgroups') as InitGroups | undefined;
   if (setuid === undefined || setgid === undefined || initgroups === undefined) {
     throw new CommandError(EX_FAILURE, 'Error: --uid and --gid are not possible on this system');

@@ -7,7 +7,7 @@ import { setInterval, setTimeout } from '../../util/async/timers.ts';
 import type { JobManager } from '../manager.ts';
 import { createApi, type ApiOptions } from './app.ts';
 import { isLoopback } from './loopback.ts';
-import { serveUpgrades, WebSocketOnlyRequest } from './upgrade.ts';
+import { opensWebSocket, serveUpgrades } from './upgrade.ts';
 
 export interface ServeOptions extends ApiOptions {
   /** Address to listen on. @defaultValue 127.0.0.1 */
@@ -29,7 +29,7 @@ const STOP_MS = 5000;
 const IDLE_CHECK_MS = 50;
 
 const SERVER_OPTIONS = {
-  IncomingMessage: WebSocketOnlyRequest,
+  shouldUpgradeCallback: opensWebSocket,
   /**
    * How long an idle keep-alive connection stays open. It exceeds the usual 60 s of load balancers, so that they close
    * it first. Otherwise they could send a request on a connection that this server is just closing.

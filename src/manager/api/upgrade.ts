@@ -2,7 +2,7 @@
  * Passes WebSocket upgrade requests through the Express app, so that they get the same authentication, rate limits and
  * permission checks as other requests. The WebSocket route then takes over the connection.
  */
-import { IncomingMessage, ServerResponse, type Server } from 'node:http';
+import { ServerResponse, type IncomingMessage, type Server } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Express, Request, Response } from 'express';
@@ -13,24 +13,9 @@ export interface Upgrade {
   readonly head: Buffer;
 }
 
-/**
- * A request that is an upgrade only if it opens a WebSocket. Node.js reads no body of an upgrade, and Java's client and
- * `curl --http2` offer `Upgrade: h2c` with every request, which a server may ignore (RFC 9110, 7.8). Node.js 20 has no
- * `shouldUpgradeCallback`, but decides by this property.
- */
-export class WebSocketOnlyRequest extends IncomingMessage {
-  /** Not a field, because the constructor of IncomingMessage sets it before fields exist. */
-  declare private offersUpgrade: boolean;
-
-  get upgrade(): boolean {
-    if (!this.offersUpgrade) return false;
-    // Node.js closes the connection of a CONNECT, which it also counts as an upgrade.
-    return this.method === 'CONNECT' || (this.method === 'GET' && this.headers.upgrade?.toLowerCase() === 'websocket');
-  }
-
-  set upgrade(isOffered: boolean) {
-    this.offersUpgrade = isOffered;
-  }
+/** Java's client and `curl --http2` offer `Upgrade: h2c` with every request, which a server may ignore (RFC 9110, 7.8). */
+export function opensWebSocket({ method, headers }: IncomingMessage): boolean {
+  return method === 'GET' && headers.upgrade?.toLowerCase() === 'websocket';
 }
 
 const upgrades = new WeakMap<IncomingMessage, Upgrade>();

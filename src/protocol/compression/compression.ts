@@ -46,7 +46,7 @@ const METHODS: readonly Method[] = [
   {
     contentType: 'application/zstd',
     aliases: ['zstd', 'zstandard'],
-    compressor: async () => (await import('./compression-zstd.ts')).zstdCompressor(),
+    compressor: async () => (await import('./compression-zstd.ts')).zstdCompress,
     decompress: async (data, maxBytes) => (await import('./compression-zstd.ts')).zstdDecompress(data, maxBytes),
   },
   {

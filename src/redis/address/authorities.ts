@@ -35,15 +35,13 @@ export async function authoritiesIn(folder: string): Promise<string[]> {
 
 async function readKnown(): Promise<readonly string[]> {
   const { SSL_CERT_FILE: file, SSL_CERT_DIR: folders, NODE_EXTRA_CA_CERTS: extra } = process.env;
-  // Prefer `tls.getCACertificates()`, which exists since Node.js 22.15. Unlike the fallback, `tls.rootCertificates`, it
-  // includes the certificates enabled by flags such as --use-system-ca.
-  const { getCACertificates } = tls as { readonly getCACertificates?: () => string[] };
   const texts = await Promise.all([
     readFirst(file ? [file] : SYSTEM_FILES),
     readFirst(extra ? [extra] : []),
     ...(folders?.split(delimiter) ?? []).map((folder) => authoritiesIn(folder).catch(() => [])),
   ]);
-  const all = [...(getCACertificates?.() ?? tls.rootCertificates), ...texts.flat()].join('\n').match(CERTIFICATE) ?? [];
+  // Unlike `tls.rootCertificates`, this includes the certificates that flags such as --use-system-ca enable.
+  const all = [...tls.getCACertificates(), ...texts.flat()].join('\n').match(CERTIFICATE) ?? [];
   // Remove duplicates, ignoring whitespace. Most certificates are in both the Node.js and the system list, with
   // different line lengths.
   return [...new Map(all.map((pem) => [pem.replace(/\s/gu, ''), pem])).values()];

@@ -1,5 +1,5 @@
 /**
- * Determines how many CPUs this process may use. Node.js 20 respects the CPU affinity mask, but not a container's CPU
+ * Determines how many CPUs this process may use. That is limited by the CPU affinity mask, and by a container's CPU
  * quota. Counterpart: cpu_budget of celery/utils/sysinfo.py, 5.7.0.
  */
 import { availableParallelism } from 'node:os';

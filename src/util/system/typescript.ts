@@ -1,21 +1,20 @@
 /**
  * Loads user modules that are written in TypeScript. If the module's project has tsx, that is used. It is resolved from
- * the module, so that the project's own version applies. Otherwise, the built-in type stripping of newer Node.js
- * versions is used. tsx is preferred because type stripping supports neither enums nor importing a `.ts` file by its
+ * the module, so that the project's own version applies. Otherwise, Node's built-in type stripping is
+ * used. tsx is preferred because type stripping supports neither enums nor importing a `.ts` file by its
  * `.js` name.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { isMainThread } from 'node:worker_threads';
 
 export function isTypeScript(file: string): boolean {
   return /\.[mc]?ts$/u.test(file);
 }
 
-/** True if this Node.js process runs TypeScript without a loader. */
-const isNative = Boolean(Reflect.get(process.features, 'typescript'));
+/** True if this Node.js process runs TypeScript without a loader. `--no-strip-types` turns that off. */
+const isNative = Boolean(process.features.typescript);
 
 /**
  * Returns true if `import` can load the file. JavaScript always works, and TypeScript needs native support or tsx in
@@ -25,46 +24,8 @@ export const canImport = (file: string): boolean => isNative || !isTypeScript(fi
 
 /** Prepares a file for `import` by loading tsx if needed. Loading tsx twice, or after `--import tsx`, has no effect. */
 export async function prepareImport(file: string): Promise<void> {
-  if (!isTypeScript(file)) return;
-  const loader = find('tsx', file);
-  if (loader !== null) {
-    await import(pathToFileURL(loader).href);
-    if (!isMainThread) await prepareThread(file);
-  }
-  if (isCommonJs(file, loader !== null) && prepareRequire(file)) createRequire(file)(file);
-}
-
-/**
- * Returns true if the file is CommonJS and must be loaded with `require` first. A CommonJS file that is loaded through
- * `import` cannot require ES modules such as celeriac (with tsx on Node.js 20, and without tsx on 22). After `require`
- * has loaded the file, `import` uses the cached module.
- */
-function isCommonJs(file: string, hasTsx: boolean): boolean {
-  if (file.endsWith('.cts')) return true;
-  return isNative && !hasTsx && !/^\s*(?:import|export)\b/mu.test(readFileSync(file, 'utf8'));
-}
-
-let isThreadPrepared = false;
-
-/**
- * Registers tsx in a worker thread through its API. Before Node.js 24.11, importing tsx registers it only in the main
- * thread.
- */
-async function prepareThread(file: string): Promise<void> {
-  const manifest = find('tsx/package.json', file);
-  if (isThreadPrepared || manifest === null) return;
-  isThreadPrepared = true;
-  const { exports } = createRequire(file)(manifest) as Manifest;
-  const api = new URL(exports['./esm/api'].import.default, pathToFileURL(manifest));
-  const { register } = (await import(api.href)) as { readonly register: () => unknown };
-  register();
-}
-
-/**
- * The part of tsx's package.json that locates its ESM API. `require.resolve` would return the CommonJS file instead.
- */
-interface Manifest {
-  readonly exports: { readonly './esm/api': { readonly import: { readonly default: string } } };
+  const loader = isTypeScript(file) ? find('tsx', file) : null;
+  if (loader !== null) await import(pathToFileURL(loader).href);
 }
 
 /**

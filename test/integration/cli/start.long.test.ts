@@ -30,12 +30,11 @@ test.each(['async', 'prefork'])(
 );
 
 test('loading a TypeScript app without a loader fails with the advice to install tsx', () => {
-  if (Reflect.get(process.features, 'typescript')) return;
   const app = join(folder, 'typed.ts');
   copyFileSync(typed, app);
   const { status, stderr } = spawnSync(process.execPath, [join(root, 'dist', 'cli', 'main.js'), '-A', app, 'worker'], {
     encoding: 'utf8',
-    env: { ...process.env, NODE_OPTIONS: '' },
+    env: { ...process.env, NODE_OPTIONS: '--no-strip-types' },
   });
   expect([status, stderr]).toEqual([2, expect.stringContaining('install tsx in the project')]);
 });

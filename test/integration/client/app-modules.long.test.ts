@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { tempFolder } from '../../support/fixture.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
-const isNative = Boolean(Reflect.get(process.features, 'typescript'));
 let folder: string;
 let count = 0;
 
@@ -76,7 +75,7 @@ const BY_NODE = [
   kind(undefined, [], { 'tasks.ts': requires }),
 ];
 
-test.each([...JAVASCRIPT, ...BY_TSX, ...(isNative ? BY_NODE : [])])(
+test.each([...JAVASCRIPT, ...BY_TSX, ...BY_NODE])(
   'the CLI loads an app from %s',
   async (_name, type, packages, files) => {
     expect(await load(type, packages, files)).toContain('tasks.add');

@@ -49,8 +49,9 @@ describe('settings modules', () => {
     expect(loadOutside(join(root, 'test', 'fixtures', 'settings.ts'))).toEqual({
       ok: { taskAcksLate: true, workerConcurrency: null },
     });
-    if (Reflect.get(process.features, 'typescript')) return;
-    expect(loadOutside('./one.ts')).toEqual({ error: expect.stringContaining('install tsx in the project') });
+    expect(loadOutside('./one.ts', ['--no-strip-types'])).toEqual({
+      error: expect.stringContaining('install tsx in the project'),
+    });
   });
 
   test('a module with a top-level await is refused, with the reason', () => {

@@ -37,7 +37,7 @@ beforeAll(async () => {
 test.each(SEEDS)(
   'real workers behave as the model predicts in the random scenario of seed %d',
   async (seed) => {
-    const failure = await play(url, scenarioOf(seed), TIMEOUT_MS);
+    const failure = await play(url, await scenarioOf(seed), TIMEOUT_MS);
     if (failure !== null) throw new Error(await explain(failure, seed));
     expect(failure).toBeNull();
   },
@@ -47,7 +47,7 @@ test.each(SEEDS)(
 test.each([false, true])(
   'real workers behave as the model predicts when Redis loses the ends of calls with a key and a permit (acksLate: %s)',
   async (acksLate) => {
-    const { setup, steps } = scenarioOf(8);
+    const { setup, steps } = await scenarioOf(8);
     const kind = { hasRate: false, rateLimit: 'none', until: 'done', isJob: false, acksLate } as const;
     const send = { ...steps[0], do: 'send', number: 0, key: 'a', timing: 'now', flag: false, incident: undefined };
     const lose = { ...send, incident: 'lose writes' };

@@ -7,8 +7,6 @@ import { launch } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const WARNING = /A file was left open.*task\.resource/gu;
-/** Before Node.js 25 the collection is a deprecation, which this flag turns into an uncaught exception too. */
-const THROWS = Number.parseInt(process.versions.node, 10) < 25 ? ['--throw-deprecation'] : [];
 
 const server = useRedis();
 const project = new Project();
@@ -82,7 +80,7 @@ const workerArgs = (pool: string): string[] => [
 test.each(['async', 'solo', 'threads', 'prefork'])(
   'pool %s survives it, and warns once with the remedy',
   async (pool) => {
-    const { worker } = await start([...THROWS, ...workerArgs(pool)]);
+    const { worker } = await start(workerArgs(pool));
     expect(worker.output()).not.toContain('Uncaught exception');
     expect(await worker.stop()).toBe(0);
   },
@@ -94,7 +92,7 @@ test('a version of Node.js that does not throw gives the same warning', async ()
 });
 
 test('a program that embeds the worker survives it, but no other uncaught error', async () => {
-  const { worker, client } = await start([...THROWS, project.path('server.mjs')]);
+  const { worker, client } = await start([project.path('server.mjs')]);
   await client.sendTask('crash');
   expect(await worker.ended).toBe(1);
   expect(worker.output()).toContain('another error');

@@ -28,7 +28,7 @@ beforeAll(() => {
 
 test('celeriac builds and sends random canvases exactly as Celery does', async () => {
   // Generate extra cases, because Celery fails on some, and those cannot be compared.
-  const cases = canvasCases(Math.ceil(COUNT * 1.3), SEED);
+  const cases = await canvasCases(Math.ceil(COUNT * 1.3), SEED);
   const theirs = await sentByCelery(findPython() as string, server.freshDb(), cases);
   const comparable = cases
     .map((each, index) => ({ each, index, expected: theirs[index] ?? { error: 'no answer' } }))

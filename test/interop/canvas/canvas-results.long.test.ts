@@ -20,7 +20,7 @@ let expected: readonly unknown[];
 /** Builds and runs the canvases with celeriac alone, to get the expected results. */
 beforeAll(async () => {
   // A task that is a group of chunks has a result that Celery itself cannot store.
-  const some = canvasCases(COUNT * 3, SEED)
+  const some = (await canvasCases(COUNT * 3, SEED))
     .map(runnable)
     .filter((each) => !JSON.stringify(each).includes('"chunks"'));
   const theirs = await sentByCelery(findPython() as string, server.freshDb(), some);

@@ -157,7 +157,9 @@ beforeAll(async () => {
      console.log(JSON.stringify(answers));`,
   );
   const { NODE_OPTIONS: _jest, ...env } = process.env;
-  const { stdout } = await promisify(execFile)(process.execPath, [join(directory, 'ask.mjs')], { env });
+  const { stdout } = await promisify(execFile)(process.execPath, ['--no-strip-types', join(directory, 'ask.mjs')], {
+    env,
+  });
   for (const [spec, answer] of Object.entries(JSON.parse(stdout) as Record<string, Answer>)) answers.set(spec, answer);
 });
 
@@ -221,7 +223,6 @@ describe('the app loader throws a ConfigError', () => {
   });
 
   test.each(['typescript.ts', 'typescript.mts'])('that suggests tsx if Node.js cannot run %s', (spec) => {
-    if (Reflect.get(process.features, 'typescript') !== undefined) return; // newer Node runs it
     expect(message(spec)).toMatch(/does not run TypeScript by itself; install tsx in the project/u);
   });
 });

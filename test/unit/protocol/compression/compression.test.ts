@@ -1,9 +1,8 @@
 /** Compression against streams that Python's libraries wrote (test/fixtures/python). */
-import zlib from 'node:zlib';
+import zlib, { crc32 } from 'node:zlib';
 import { describe, expect, test } from '@jest/globals';
 import { DecodeError, EncodeError } from '../../../../src/errors.ts';
 import { compress, decompress } from '../../../../src/protocol/compression/compression.ts';
-import { crc32 } from '../../../support/crc32.ts';
 import { readTable } from '../../../support/recorded.ts';
 
 const LIMIT = 10_000_000;
