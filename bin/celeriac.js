@@ -8,7 +8,12 @@ import { fileURLToPath } from 'node:url';
 
 // The query is passed on, so that a program that imports this file under a new URL runs the command again.
 const main = new URL(`../dist/cli/main.js${new URL(import.meta.url).search}`, import.meta.url);
-if (existsSync(main)) await import(main.href);
+// Bun and Deno report the version of Node.js that they imitate.
+const isNode = !('bun' in process.versions || 'deno' in process.versions);
+if (isNode && Number.parseInt(process.versions.node, 10) < 26) {
+  process.stderr.write(`Error: celeriac needs Node.js 26 or later, and this is ${process.versions.node}.\n`);
+  process.exitCode = 1;
+} else if (existsSync(main)) await import(main.href);
 else {
   const folder = fileURLToPath(new URL('..', import.meta.url)).replace(/(?<=.)[/\\]$/u, '');
   const quoted = /^[\w/.@-]+$/u.test(folder) ? folder : `'${folder.replaceAll("'", "'\\''")}'`;

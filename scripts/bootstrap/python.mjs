@@ -28,8 +28,8 @@ const [CELERY, FOR_TESTS, CELERY_5_6] = /** @type {[string, string, string]} */ 
 /** @type {Environment} */
 const OLDER = { folder: 'venv-5.6', lists: [CELERY_5_6] };
 
-/** Returns true if this Python version can run the current Celery, whose redis-py requires 3.11. */
-const isNewEnough = (/** @type {string} */ version) => Number(version.split('.')[1]) >= 11;
+/** The oldest minor versions of Python 3 for the current Celery's redis-py, and for the tests' Django. */
+const FLOOR = { celery: 11, tests: 12 };
 
 /**
  * @typedef {{ python: string, kind: 'venv' | 'system', versions: Record<string, string> }} RealCelery
@@ -73,11 +73,10 @@ export async function ensurePython({ log, install = false, forTests = false }) {
     [
       'venv',
       async () => {
-        if (isNewEnough(python.version)) {
-          return ensureVenv(python, log, { folder: 'venv', lists: forTests ? [CELERY, FOR_TESTS] : [CELERY] });
-        }
-        if (forTests) throw new Error('the tests want Python 3.11 or later');
-        return ensureVenv(python, log, OLDER);
+        const minor = Number(python.version.split('.')[1]);
+        if (forTests && minor < FLOOR.tests) throw new Error(`the tests want Python 3.${FLOOR.tests} or later`);
+        if (minor < FLOOR.celery) return ensureVenv(python, log, OLDER);
+        return ensureVenv(python, log, { folder: 'venv', lists: forTests ? [CELERY, FOR_TESTS] : [CELERY] });
       },
     ],
     ['system-celery', () => systemCelery(python, { log, install })],

@@ -221,6 +221,14 @@ test('the command of a clone that is not built says how to build it', async () =
   });
 });
 
+test('the command refuses an older Node.js', async () => {
+  const pretend = `data:text/javascript,Object.defineProperty(process.versions, 'node', { value: '24.9.0' })`;
+  await expect(run(process.execPath, ['--import', pretend, join(root, 'bin', 'celeriac.js')])).rejects.toMatchObject({
+    code: 1,
+    stderr: 'Error: celeriac needs Node.js 26 or later, and this is 24.9.0.\n',
+  });
+});
+
 test('the CLI prints its version, and exits with 2 for invalid commands and flags', async () => {
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string };
   const main = join(root, 'bin', 'celeriac.js');

@@ -1,5 +1,5 @@
 /**
- * Keeps the process alive when the garbage collector closes a `FileHandle`. From Node.js 25 that is an uncaught exception,
+ * Keeps the process alive when the garbage collector closes a `FileHandle`. That is an uncaught exception,
  * which would end all running tasks. A suspension leads to it easily, because it drops the handler without running its
  * `finally` blocks. Node.js has closed the file by then, so no state is left inconsistent.
  */
