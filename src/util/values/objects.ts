@@ -26,13 +26,3 @@ export function listOf(value: unknown): unknown[] {
   if (value === undefined || value === null) return [];
   return Array.isArray(value) ? [...(value as unknown[])] : [value];
 }
-
-const NO_FIELDS = {};
-
-/**
- * Returns `{ ...base, ...more }`, for a hot path on which `more` adds keys. If a literal starts with the spread of an
- * object that has keys and then adds others, Node 20 gives each result a hidden class of its own, which takes 3 µs.
- */
-export function merged<Base extends object, More extends object>(base: Base, more: More): Base & More {
-  return { ...NO_FIELDS, ...base, ...more };
-}

@@ -3,7 +3,6 @@ import { IllegalStateError, TimeoutError } from '../../../../errors.ts';
 import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { isRetry } from '../../../../tasks/outcome/predicates.ts';
 import { endOfTurn } from '../../../../util/async/turns.ts';
-import { merged } from '../../../../util/values/objects.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { SentResults } from '../lists/sent-results.ts';
 import { FunctionResults } from '../outcomes/function-results.ts';
@@ -41,13 +40,14 @@ export class StepRunner {
 
   constructor(ports: StepRunnerPorts, waits: OpenWaits, sent: SentResults) {
     const { task, journal } = ports;
-    this.#parts = merged(ports, {
+    this.#parts = {
+      ...ports,
       waits,
       children: new ChildCalls(task, journal, waits),
       failures: new StepFailures(task, journal),
       results: new FunctionResults(task, journal, sent),
       replays: new ReplayOrder(task, journal),
-    });
+    };
   }
 
   /** Returns the step's encoded result. */

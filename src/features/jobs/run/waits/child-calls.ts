@@ -17,7 +17,6 @@ import { valueOf } from '../../../../results/value.ts';
 import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import { headerConfigOf } from '../../../../tasks/context/passed-headers.ts';
 import { Chunker } from '../../../../util/async/chunker.ts';
-import { merged } from '../../../../util/values/objects.ts';
 import { hashOf } from '../../store/format/call.ts';
 import type { ChildCall, Rank } from '../../store/format/journal-fields.ts';
 import type { Activity } from '../tree/activity.ts';
@@ -135,13 +134,11 @@ export class ChildCalls {
     if (isNew && untilMs === null && signature !== undefined) await this.#sender.checkCanStart(name, signature);
     let call = calls[index] ?? this.#newCall(signature as AnySignature);
     const save = async (change: Partial<ChildCall>): Promise<void> => {
-      calls[index] = call = merged(call, change);
+      calls[index] = call = { ...call, ...change };
       const record = this.#journal.stepOf(name);
       await Promise.all([
         this.#journal.saveNote('calls', name, [...calls]),
-        record === undefined ||
-          record.taskId === call.id ||
-          this.#journal.saveStep(merged(record, { taskId: call.id })),
+        record === undefined || record.taskId === call.id || this.#journal.saveStep({ ...record, taskId: call.id }),
       ]);
     };
     if (isNew) await save({});

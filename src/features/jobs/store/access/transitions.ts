@@ -6,7 +6,6 @@
 import { IllegalStateError } from '../../../../errors.ts';
 import { OWNER_HEADER, readJobMessage } from '../../../../protocol/job-message.ts';
 import type { Outbox } from '../../../../redis/connection/outbox.ts';
-import { merged } from '../../../../util/values/objects.ts';
 import { indexEntry } from './job-index.ts';
 import { ttlAfter, type JobKeys } from '../format/keys.ts';
 import { NEW_JOB, parseSnapshot, type JobSnapshot, type KnownJob } from './known-job.ts';
@@ -237,11 +236,12 @@ function afterWrite(
 function endedMeta(meta: JobMeta, { status, startedAt, completedAt, isExpired }: JobEnding): JobMeta {
   // The worker normally writes `started_at` when the job starts. But a job manager may create `job:meta:<id>` only
   // after sending the message, which overwrites it. Fill the time in now.
-  const ended: MetaDraft = merged(withoutExpiry(meta), {
+  const ended: MetaDraft = {
+    ...withoutExpiry(meta),
     started_at: meta.started_at ?? startedAt,
     completed_at: completedAt,
     status,
-  });
+  };
   if (meta.paused === true) ended.paused = false;
   if (isExpired === true && !isCancelled(meta)) ended.expired = true;
   return ended;
@@ -251,7 +251,7 @@ function endedMeta(meta: JobMeta, { status, startedAt, completedAt, isExpired }:
 export function changeOf(id: string, known: KnownJob, meta: JobMeta | undefined, status: JobStatus | null): MetaChange {
   if (meta === undefined) return { id, known, text: null, entry: null };
   // Python job managers sort all metas by `created_at`.
-  const dated = meta.created_at == null ? merged(meta, { created_at: meta.started_at ?? nowIso() }) : meta;
+  const dated = meta.created_at == null ? { ...meta, created_at: meta.started_at ?? nowIso() } : meta;
   return { id, known, text: writeMeta(dated), entry: status === null ? null : indexEntry(id, dated, status) };
 }
 
@@ -260,11 +260,12 @@ export function withStatus(meta: JobMeta, origin: Origin, status: JobStatus, cha
   if (isCancelled(meta)) return undefined;
   const { metadata, jobType, originalJobId } = readJobMessage(origin.headers, origin.kwargs);
   const owner = userOf(origin.headers[OWNER_HEADER]);
-  const next: MetaDraft = merged(withoutExpiry(meta), {
+  const next: MetaDraft = {
+    ...withoutExpiry(meta),
     task_name: meta.task_name ?? origin.task,
     created_at: meta.created_at ?? changes?.started_at ?? meta.started_at ?? nowIso(),
     metadata: { ...metadata, ...meta.metadata },
-  });
+  };
   if (jobType !== null) next.job_type ??= jobType;
   if (originalJobId !== null) next.original_job_id ??= originalJobId;
   if (owner !== null) next.user_id ??= owner;
