@@ -108,7 +108,7 @@ export function build(app: Celeriac, spec: CanvasSpec): AnySignature {
 }
 
 /** Generates random test cases. Each task gets a unique argument, which identifies its message. */
-export function canvasCases(count: number, seed: number): CanvasCase[] {
+export function canvasCases(count: number, seed: number): Promise<CanvasCase[]> {
   let next = 0;
   const task = (): fc.Arbitrary<CanvasSpec> =>
     fc

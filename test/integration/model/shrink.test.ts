@@ -3,7 +3,7 @@ import { expect, test } from '@jest/globals';
 import { shrink } from './shrink.ts';
 import { scenarioOf, type Scenario } from './steps.ts';
 
-const sample = scenarioOf(1);
+const sample = await scenarioOf(1);
 const failing: Scenario = { ...sample, setup: { ...sample.setup, workers: 2, isFair: true } };
 const needed = failing.steps.filter((_, i) => i === 3 || i === 17);
 

@@ -1,5 +1,5 @@
 /** Random scenarios. A step names its call by a number, which `actionsOf` resolves among the calls that it applies to. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   AMPLE_SLOTS,
   callsIn,
@@ -107,8 +107,9 @@ export interface Scenario {
 }
 
 /** Only every fourth scenario has incidents, because an outage takes as long as all other steps. */
-export function scenarioOf(seed: number): Scenario {
-  const sampled = fc.sample(scenario, { numRuns: 1, seed, plugins: [fc.unbiased()] })[0] as Scenario;
+export async function scenarioOf(seed: number): Promise<Scenario> {
+  // The seeds of model.long.test.ts were chosen with the default bias. `fc.unbiased()` would change what they reach.
+  const sampled = (await fc.sample(scenario, { numRuns: 1, seed }))[0] as Scenario;
   if (seed % 4 !== 0) return sampled;
   const outageAt = sampled.steps.findLastIndex((each) => each.do === 'send');
   const steps = sampled.steps.flatMap((each, i): Step[] => {
