@@ -1,10 +1,14 @@
 /** Emails a report, with the spreadsheet attached. */
-import { createTransport } from 'nodemailer';
+import { createTransport, type NodemailerError } from 'nodemailer';
 import { app } from '../app.ts';
 import type { Report } from './write-report.ts';
 
 /** SMTP codes from this value up are permanent errors, so a retry would fail too. */
 const PERMANENT_FROM = 500;
+
+/** Nodemailer itself refuses a malformed address, so that error has no SMTP code. */
+const isPermanent = ({ code, responseCode }: NodemailerError): boolean =>
+  responseCode === undefined ? code === 'EENVELOPE' : responseCode >= PERMANENT_FROM;
 
 export const sendEmail = app.task(
   'app.tasks.notifications.send_email',
@@ -22,7 +26,7 @@ export const sendEmail = app.task(
         attachments: [{ filename: 'report.xlsx', path: report.path }],
       });
     } catch (error) {
-      if (((error as { responseCode?: number }).responseCode ?? 0) >= PERMANENT_FROM) throw error;
+      if (isPermanent(error as NodemailerError)) throw error;
       throw task.retry({ exc: error, countdown: 2 ** (task.request.retries + 1) });
     }
     return report;

@@ -1,6 +1,6 @@
 /** Writes a spreadsheet: the matches, and on a second sheet the rows that were left out. */
 import { join } from 'node:path';
-import writeExcelFile, { getSheetData, type CellObject, type Column } from 'write-excel-file/node';
+import writeExcelFile, { mapObjectsToDataRows, type CellObject, type Column } from 'write-excel-file/node';
 import { app, REPORTS } from '../app.ts';
 import type { LeftOut, Table } from '../tables/table.ts';
 import type { Match } from './match-orders.ts';
@@ -29,7 +29,7 @@ const LEFT_OUT_COLUMNS: Column<LeftOut>[] = [
 
 const sheetOf = <Row>(sheet: string, rows: Row[], columns: Column<Row>[]) => ({
   sheet,
-  data: getSheetData(rows, columns),
+  data: mapObjectsToDataRows(rows, columns),
   columns,
   stickyRowsCount: 1,
 });

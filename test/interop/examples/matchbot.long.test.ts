@@ -123,6 +123,19 @@ test('sendEmail retries after a temporary SMTP error, and fails after a permanen
   });
 });
 
+test('sendEmail fails without a retry if the address is malformed', async () => {
+  const report = { path: join(root, 'examples', 'matchbot', 'articles.csv'), orders: 1, doubtful: 0, leftOut: 0 };
+  const server = createTcpServer((socket) => {
+    socket.on('error', () => undefined).on('data', () => socket.write('250 ok\r\n'));
+    socket.write('220 ready\r\n');
+  });
+  process.env['SMTP_URL'] = `smtp://${await listen(server)}`;
+  expect(await runTask(sendEmail, { args: [report, 'sales@exam ple.com'] })).toMatchObject({
+    outcome: { kind: 'failure' },
+    error: { code: 'EENVELOPE' },
+  });
+});
+
 test('the matchbot example causes no warning about its use of celeriac', () => {
   expect(exampleWarnings('matchbot')).toEqual([]);
 });
