@@ -1,6 +1,6 @@
 # A celeriac worker, and the base for a project's own image: docs/run/deploying.md.
-# --build-arg NODE_VERSION=... for another Node.js, 20.19 or later.
-ARG NODE_VERSION=24
+# --build-arg NODE_VERSION=... for another Node.js, 26 or later.
+ARG NODE_VERSION=26
 
 FROM node:${NODE_VERSION}-bookworm-slim AS build
 WORKDIR /build
@@ -19,7 +19,7 @@ FROM node:${NODE_VERSION}-bookworm-slim
 ENV NODE_ENV=production
 # Without this limit, the C library keeps freed memory for each thread.
 ENV MALLOC_ARENA_MAX=2
-# Node.js 24 would let the young generation grow beyond 100 MiB.
+# Node.js 26 would let the young generation grow four times as large.
 ENV NODE_OPTIONS=--max-semi-space-size=8
 # Node.js searches /node_modules last, so tasks in any folder find celeriac, and a project's own copy takes precedence.
 COPY --from=build /build/node_modules /node_modules
