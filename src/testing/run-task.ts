@@ -3,7 +3,6 @@
  * rolls back resources. Everything that would leave the process is recorded instead.
  */
 import { randomUUID } from 'node:crypto';
-import { types } from 'node:util';
 import { MemoryKeyValue } from '../backend/key-value.ts';
 import { ANY_CALL } from '../backend/progress.ts';
 import { taskCanvas } from '../canvas/running-task.ts';
@@ -214,10 +213,10 @@ function progressOf(
 /** Stores the outcomes of a step as an earlier run would have. Which kind of step has the name is not known yet. */
 async function supplyStep(journal: Journal, task: TaskContext, name: string, given: unknown): Promise<void> {
   const { retries } = task.request;
-  const outcomes: readonly unknown[] = Array.isArray(given) && types.isNativeError(given[0]) ? given : [given];
-  const errors = outcomes.filter((outcome) => types.isNativeError(outcome));
+  const outcomes: readonly unknown[] = Array.isArray(given) && Error.isError(given[0]) ? given : [given];
+  const errors = outcomes.filter((outcome) => Error.isError(outcome));
   const results = outcomes.slice(errors.length);
-  if (results.length > 1 || types.isNativeError(results[0]))
+  if (results.length > 1 || Error.isError(results[0]))
     throw new TypeError(`runTask: the list for step "${name}" must have errors, followed by at most one result`);
   if (errors.length > 0) {
     await journal.saveNote(

@@ -63,7 +63,7 @@ export function assertEncodable(value: object): void {
   if (types.isPromise(value)) throw new Refusal('a Promise is not serializable (is an await missing?)', value);
   if (types.isSet(value)) throw new Refusal('a Set is not serializable; convert it to an array', value);
   if (
-    types.isNativeError(value) ||
+    Error.isError(value) ||
     value instanceof Error ||
     types.isRegExp(value) ||
     types.isAnyArrayBuffer(value) ||

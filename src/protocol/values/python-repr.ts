@@ -90,7 +90,7 @@ export function wireView(value: object): unknown {
   try {
     if (isDict(value) && !('toJSON' in value)) return value;
     // The `toJSON()` of an error lists its properties, which in axios' errors include the request's headers.
-    if (isResult(value) || types.isNativeError(value) || value instanceof Error) return value;
+    if (isResult(value) || Error.isError(value) || value instanceof Error) return value;
     if (PYTHON_VIEW in value) return (value as { [PYTHON_VIEW](): unknown })[PYTHON_VIEW]();
   } catch {
     return UNREPRESENTABLE; // a Proxy can throw on any property access

@@ -71,7 +71,7 @@ function maskedTree(root: unknown): unknown {
 }
 
 function maskedObject(value: object, inner: (item: unknown) => unknown): unknown {
-  if (value instanceof Error || types.isNativeError(value)) return maskedError(value, inner);
+  if (value instanceof Error || Error.isError(value)) return maskedError(value, inner);
   const { toJSON, pipe } = value as Record<string, unknown>;
   const json: unknown = typeof toJSON === 'function' ? toJSON.call(value) : value;
   if (json !== value) {

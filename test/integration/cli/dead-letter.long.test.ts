@@ -3,7 +3,7 @@
  * codes.
  */
 import { beforeAll, expect, test } from '@jest/globals';
-import { execFile, type ExecFileException } from 'node:child_process';
+import { execFile, type ExecException } from 'node:child_process';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -27,7 +27,7 @@ interface DeadLetterPage {
 }
 
 interface Ended {
-  readonly code: ExecFileException['code'];
+  readonly code: ExecException['code'];
   readonly stdout: string;
   readonly stderr: string;
 }

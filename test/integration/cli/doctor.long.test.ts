@@ -1,6 +1,6 @@
 /** `celeriac doctor` against servers and workers that have the problems it should detect. */
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import { execFile, type ExecFileException } from 'node:child_process';
+import { execFile, type ExecException } from 'node:child_process';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { examine } from '../../../src/cli/doctor/examine.ts';
@@ -168,7 +168,7 @@ test('doctor reports eviction, missing persistence and a read-only replica, and 
   ]);
 });
 
-function doctor(url: string, ...args: string[]): Promise<{ code: ExecFileException['code']; stdout: string }> {
+function doctor(url: string, ...args: string[]): Promise<{ code: ExecException['code']; stdout: string }> {
   return new Promise((resolve) => {
     execFile(process.execPath, [main, '-b', url, 'doctor', ...args], (error, stdout) =>
       resolve({ code: error === null ? 0 : error.code, stdout }),

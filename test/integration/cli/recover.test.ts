@@ -2,7 +2,7 @@
  * With no celeriac worker alive, `celeriac recover` requeues the messages of dead workers for Python workers to take.
  */
 import { beforeAll, expect, test } from '@jest/globals';
-import { execFile, type ExecFileException } from 'node:child_process';
+import { execFile, type ExecException } from 'node:child_process';
 import { join } from 'node:path';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { decodeEnvelope } from '../../../src/protocol/envelope.ts';
@@ -24,7 +24,7 @@ beforeAll(() => {
 });
 
 /** Avoids spawnSync, because a process that holds a lease is ended if its event loop blocks for too long. */
-function recover(...args: string[]): Promise<{ code: ExecFileException['code']; stdout: string; stderr: string }> {
+function recover(...args: string[]): Promise<{ code: ExecException['code']; stdout: string; stderr: string }> {
   return new Promise((resolve) => {
     execFile(process.execPath, [main, '-b', url, 'recover', ...args], (error, stdout, stderr) =>
       resolve({ code: error === null ? 0 : error.code, stdout, stderr }),

@@ -21,7 +21,7 @@ function copyOf(value: object, seen: Map<object, unknown>): unknown {
   const { toJSON } = value as Record<string, unknown>;
   // An error's properties are never encoded, and a copy would lose its message.
   if (typeof toJSON !== 'function')
-    return types.isNativeError(value) ? value : withoutMembers(withoutRequest(value, value) as object, seen);
+    return Error.isError(value) ? value : withoutMembers(withoutRequest(value, value) as object, seen);
   const json: unknown = toJSON.call(value);
   const copy = withoutRequests(withoutRequest(value, json), seen);
   return Object.is(copy, json) ? value : copy;

@@ -155,7 +155,7 @@ export class PropertyCopier {
 }
 
 export function isError(value: unknown): value is Error {
-  return value instanceof Error || types.isNativeError(value);
+  return value instanceof Error || Error.isError(value);
 }
 
 /** Returns the getters of an error's classes. They may read private fields, which a copy does not have. */
