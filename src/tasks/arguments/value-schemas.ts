@@ -16,9 +16,9 @@ keepClassNames({ DateTime, Decimal });
 /** Schemas for Python's typed values, for use in the schema of a task's arguments. */
 export const valueSchemas = lazily({
   /** A `DateTime`, or an ISO 8601 string that is converted to one. */
-  dateTime: () => valueSchema(DateTime, (text) => new DateTime(text)),
+  dateTime: () => valueSchema(DateTime),
   /** A `Decimal`, or a string that is converted to one. */
-  decimal: () => valueSchema(Decimal, (text) => new Decimal(text)),
+  decimal: () => valueSchema(Decimal),
   /** An integer of any size. Values above 2^53 - 1 are bigints. */
   integer: () => zod().union([zod().int(), zod().bigint()]),
 });
@@ -38,14 +38,11 @@ function lazily<Parts extends Record<string, () => unknown>>(
   return made;
 }
 
-function valueSchema<Value>(
-  type: new (...args: never[]) => Value,
-  read: (text: string) => Value,
-): z.ZodType<Value, Value | string> {
-  const { custom, NEVER, string, union } = zod();
+function valueSchema<Value extends object>(type: new (text: string) => Value): z.ZodType<Value, Value | string> {
+  const { instanceof: instanceOf, NEVER, string, union } = zod();
   const fromString = string().transform((text, context) => {
     try {
-      return read(text);
+      return new type(text);
     } catch (error) {
       context.addIssue({ code: 'custom', message: errorMessage(error) });
       return NEVER;
@@ -53,7 +50,7 @@ function valueSchema<Value>(
   });
   // When no member of a union matches, zod only reports "Invalid input". Give a better message: for a string, why it
   // could not be parsed, and for anything else, the expected type.
-  return union([custom<Value>((value) => value instanceof type), fromString], {
+  return union([instanceOf(type), fromString], {
     error: ({ input, errors }) =>
       typeof input === 'string'
         ? errors.at(-1)?.[0]?.message
