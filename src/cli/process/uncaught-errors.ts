@@ -7,8 +7,7 @@
  *   outside any task                     the process exits, and other workers recover its messages
  *
  * An error outside any task may be a bug in celeriac that has left inconsistent state, or a broken connection that only a
- * restart opens again. The exception is a file that the garbage collector has closed. An error thrown in a bare
- * `queueMicrotask` callback counts as outside any task, because Node.js keeps no async context for it.
+ * restart opens again. The exception is a file that the garbage collector has closed.
  */
 import { AsyncResource } from 'node:async_hooks';
 import type { RootLogger } from '../../log.ts';

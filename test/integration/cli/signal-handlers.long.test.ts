@@ -144,7 +144,15 @@ test.each([
   expect(service.output()).toContain("The app's SIGTERM handlers run after the shutdown");
 });
 
-test("an error in a task's bare microtask ends the worker, once the running tasks have finished", async () => {
+test("an error in a task's microtask is only logged", async () => {
+  const { worker, result, gate, logged } = await busyWorker();
+  const { id } = await app.sendTask('untidy');
+  await logged(`Uncaught exception left behind by task untidy[${id}]`);
+  gate.open();
+  expect([await worker.stop(), await result.state()]).toEqual([0, 'SUCCESS']);
+});
+
+test('an error outside any task ends the worker, once the running tasks have finished', async () => {
   const { worker, result, gate, logged } = await busyWorker();
   await app.sendTask('crash');
   await logged('get 30 s to finish');
