@@ -46,6 +46,9 @@ export default class Environment extends TestEnvironment {
     await super.setup();
     runInContext(`const { ${BUILT_INS} } = globalThis;`, this.getVmContext());
     this.global[Symbol.for('@exodus/bytes')] = encoding;
+    // A worker in this process reports its uptime, which would otherwise include that of all earlier test files.
+    const startedAt = process.uptime();
+    this.global.process.uptime = () => process.uptime() - startedAt;
     this.global.addTestCleanup = (close, options) => this.#cleanups.add(close, options);
   }
 
