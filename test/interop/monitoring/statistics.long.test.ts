@@ -174,7 +174,9 @@ test('a successfully rerun task does not reappear as failed when its success is 
 test('statistics show depth, rates and time until empty for a queue without worker events', async () => {
   const trend = async () =>
     (await get(documents.QueueStatistics, '/statistics/queues?period=15m&queue=celery')).queues[0];
-  for (let at = 0; at < 100; at += 1) await client.sendTask('archive.pack');
+  // These arrive at once. After a sample in between, the later ones would count as arrivals.
+  for (let at = 0; at < 100; at += 1) await client.sendTask('archive.pack', { queue: 'staged' });
+  await client.broker.command('RENAME', 'staged', 'celery');
   await until('a sample', async () => (await trend())?.depth === 100);
   await client.sendTask('archive.pack');
   await client.broker.command('RPOP', 'celery', 41);
