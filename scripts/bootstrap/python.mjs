@@ -28,8 +28,8 @@ const [CELERY, FOR_TESTS, CELERY_5_6] = /** @type {[string, string, string]} */ 
 /** @type {Environment} */
 const OLDER = { folder: 'venv-5.6', lists: [CELERY_5_6] };
 
-/** The oldest minor versions of Python 3 for the current Celery's redis-py, and for the tests' Django. */
-const FLOOR = { celery: 11, tests: 12 };
+/** The oldest minor versions of Python 3 for the current Celery's redis-py, and for the tests, which compare error messages. */
+const FLOOR = { celery: 11, tests: 14 };
 
 /**
  * @typedef {{ python: string, kind: 'venv' | 'system', versions: Record<string, string> }} RealCelery

@@ -1,11 +1,14 @@
 /**
  * Reproduces Python's errors for command arguments of the wrong type. Celery's commands do not validate their
  * arguments, and reply with whatever exception results. Counterpart: maybe_list of kombu/utils/functional.py, 5.7.0,
- * and what CPython 3.11 does with its result.
+ * and what CPython 3.15 does with its result.
  */
 import { types } from 'node:util';
 import { PythonError } from '../../protocol/exceptions.ts';
 import { Decimal, isTextType } from '../../protocol/values/typed-values.ts';
+
+/** What Celery's command does with a value, which Python's error names. */
+type KeyUse = 'dict key' | 'set element';
 
 const PRIMITIVES: Readonly<Record<string, string>> = { string: 'str', boolean: 'bool', bigint: 'int' };
 
@@ -43,16 +46,17 @@ export function itemsOf(value: unknown): unknown[] {
  *
  * @throws TypeError if the value is null, or an item is not hashable.
  */
-export function keysOf(value: unknown): unknown[] {
+export function keysOf(value: unknown, use: KeyUse = 'dict key'): unknown[] {
   const isOne = typeof value === 'string' || (value !== null && value !== undefined && !isIterable(value));
-  return (isOne ? [value] : itemsOf(value)).map(keyOf);
+  return (isOne ? [value] : itemsOf(value)).map((item) => keyOf(item, use));
 }
 
 const isIterable = (value: unknown): boolean => Array.isArray(value) || types.isUint8Array(value);
 
 /** Returns the value unchanged. @throws TypeError if it is not hashable in Python, and so cannot be a dict key. */
-export function keyOf(value: unknown): unknown {
+export function keyOf(value: unknown, use: KeyUse = 'dict key'): unknown {
   const name = pyTypeName(value);
-  if (name === 'list' || name === 'dict') throw typeError(`unhashable type: '${name}'`);
+  if (name === 'list' || name === 'dict')
+    throw typeError(`cannot use '${name}' as a ${use} (unhashable type: '${name}')`);
   return value;
 }
