@@ -2,7 +2,7 @@
 import { beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { STANDARD_KEYS as keys } from '../../../src/features/jobs/store/format/keys.ts';
-import { RetryPolicy, type Retry } from '../../../src/redis/connection/retry-policy.ts';
+import { RedisLink } from '../../../src/redis/connection/link.ts';
 import { ForeignTasks } from '../../../src/worker/peers/foreign-tasks.ts';
 import { TaskDiscovery } from '../../../src/worker/peers/task-discovery.ts';
 import { testPort } from '../../support/channel.ts';
@@ -154,22 +154,25 @@ test.each(Object.keys(BROKERS) as (keyof typeof BROKERS)[])(
   async (kind) => {
     const [urls, servers, options] = await BROKERS[kind]();
     let isFailing = false;
-    const { app, start } = openShop(urls.join(';'), {
+    const { start } = openShop(urls.join(';'), {
       resultBackend: undefined,
       broker_transport_options: options,
       celeriac_broker_credentials: () =>
         isFailing ? Promise.reject(new Error('no token')) : { username: 'default', password: 'any' },
     });
-    await start();
-    await until('a reply', async () => (await app.control.ping({ limit: 1 })).length > 0);
-    const retries = jest.spyOn(RetryPolicy.prototype, 'next');
-    onCleanup(() => (isFailing = false));
+    const connects = jest.spyOn(RedisLink.prototype, 'connect');
     onCleanup(() => jest.restoreAllMocks());
+    await start();
+    // Only the subscriber's delays count. A connection that the worker opens later fails too, with Celery's delays.
+    const subscriber = (connects.mock.contexts as RedisLink[]).find(({ client }) => client.condition?.subscriber);
+    const delays: number[] = [];
+    subscriber?.on('retrying', (delayMs) => delays.push(delayMs));
+    onCleanup(() => (isFailing = false));
     isFailing = true;
     for (const url of servers)
       await ask(Number(new URL(url).port), '127.0.0.1', [['CLIENT', 'KILL', 'TYPE', 'pubsub']]);
     // The first delay is only jitter, of up to 50 ms. To the next one, the jitter adds up to a quarter.
-    const step = () => retries.mock.results.map(({ value }) => (value as Retry).delayMs).find((ms) => ms > 50);
+    const step = () => delays.find((ms) => ms > 50);
     await until('the second delay', step);
     expect(Math.floor(Number(step()) / 100)).toBe(1);
   },
