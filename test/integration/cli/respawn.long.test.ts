@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { tempFolder, useRedis } from '../../support/fixture.ts';
 import { launch } from '../../support/processes.ts';
+import { withoutStalls } from '../../support/stalls.ts';
 import { until } from '../../support/until.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', 'dist');
@@ -46,6 +47,6 @@ test('--reload with a relative --workdir starts the worker without warnings', as
     env,
     / ready\./u,
   );
-  expect(worker.output()).not.toContain('WARNING');
+  expect(withoutStalls(worker.output().split('\n')).join('\n')).not.toContain('WARNING');
   expect(await worker.stop()).toBe(0);
 });

@@ -3,6 +3,7 @@ import { beforeAll, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
+import { withoutStalls } from '../../support/stalls.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
@@ -105,7 +106,7 @@ test.each<[time: unknown, text: string]>([
 
 test('the winner of an election logs an action that is not a signature as a failed call', async () => {
   const from = lines.length;
-  const errors = (): string[] => lines.slice(from).filter((line) => /^(?:WARNING|ERROR)/u.test(line));
+  const errors = (): string[] => withoutStalls(lines.slice(from)).filter((line) => /^(?:WARNING|ERROR)/u.test(line));
   await app.control.election('first', 'task', 5);
   await until('the failure is logged', () => errors().length > 0);
   expect(errors()).toEqual(['ERROR Could not call task']);

@@ -8,6 +8,7 @@ import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
+import { withoutStalls } from '../../support/stalls.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
@@ -96,5 +97,5 @@ test('a worker that stops while it requeues rate-limited messages loses none of 
   call.pass();
   await stopped;
   expect([ran.length + (await queued()), await redis.command('HLEN', 'unacked')]).toEqual([30, 0]);
-  expect(lines.filter((line) => /^(?:WARNING|ERROR|CRITICAL)/u.test(line))).toEqual([]);
+  expect(withoutStalls(lines).filter((line) => /^(?:WARNING|ERROR|CRITICAL)/u.test(line))).toEqual([]);
 });

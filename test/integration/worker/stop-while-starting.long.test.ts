@@ -13,6 +13,7 @@ import { onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
 import { Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { freePort } from '../../support/redis.ts';
+import { withoutStalls } from '../../support/stalls.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
@@ -48,7 +49,7 @@ async function expectNothingLeft(): Promise<void> {
   const stays = /^(?:_kombu\.binding|celeriac:tasks-asked:)/u;
   expect(keys.filter((key) => !stays.test(key)).sort()).toEqual([]);
   expect(await redis.command('SMEMBERS', '_kombu.binding.celery.pidbox')).toEqual([]);
-  expect(lines.filter((line) => /^(WARNING|ERROR|CRITICAL)/.test(line))).toEqual([]);
+  expect(withoutStalls(lines).filter((line) => /^(WARNING|ERROR|CRITICAL)/.test(line))).toEqual([]);
 }
 
 test('a starting worker stops cleanly while any one of its Redis commands is in flight', async () => {

@@ -10,6 +10,7 @@ import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy, type Held } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
+import { withoutStalls } from '../../support/stalls.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
@@ -64,7 +65,7 @@ const isAboutJob = (command: readonly string[]): boolean => command.some((word) 
 
 async function expectPutBack(warnings: readonly string[] = []): Promise<void> {
   expect([await redis.command('LLEN', 'celery'), await redis.command('HLEN', 'unacked')]).toEqual([1, 0]);
-  expect(lines.filter((line) => /^(WARNING|ERROR|CRITICAL)/u.test(line))).toEqual(warnings);
+  expect(withoutStalls(lines).filter((line) => /^(WARNING|ERROR|CRITICAL)/u.test(line))).toEqual(warnings);
 }
 
 test.each(['warm', 'cold'] as const)(

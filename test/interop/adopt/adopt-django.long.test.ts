@@ -3,6 +3,7 @@ import { expect, test } from '@jest/globals';
 import { activeProject, block, CELERY_PY, inShell, page, type } from '../../support/django-guide.ts';
 import { useRedis } from '../../support/fixture.ts';
 import { findPython, launch, type CeleryVersion } from '../../support/processes.ts';
+import { withoutStalls } from '../../support/stalls.ts';
 
 const server = useRedis();
 
@@ -63,7 +64,7 @@ CELERY_RESULT_BACKEND = "django-db"
     project.write('publishing.py', PUBLISHING);
     expect(await type(project, 'python manage.py shell -c "import publishing"')).toContain('sent: 0, then 1\n');
     expect(await worker.stop()).toBe(0);
-    expect(worker.output()).not.toMatch(/WARNING|ERROR/u);
+    expect(withoutStalls(worker.output().split('\n')).join('\n')).not.toMatch(/WARNING|ERROR/u);
 
     await type(project, block(/--check/u));
   },

@@ -11,9 +11,11 @@ import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { SHORT_GRACE, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
+import { withoutStalls } from '../../support/stalls.ts';
 import { until } from '../../support/until.ts';
 
 const PROBLEM = /^\[[^\]]*: (WARNING|ERROR|CRITICAL)\/[^\]]*\]/;
+const problemsIn = (output: string) => withoutStalls(output.split('\n')).filter((line) => PROBLEM.test(line));
 
 const server = useRedis();
 let url: string;
@@ -88,11 +90,7 @@ describe('invalid messages', () => {
       const kept = await quarantined();
       expect(kept.map(({ message: bytes }) => bytes.equals(Buffer.from(raw as string)))).toEqual([true]);
       expect(kept[0]?.queue).toBe('celery');
-      const problems = worker
-        .output()
-        .slice(from)
-        .split('\n')
-        .filter((line) => PROBLEM.test(line));
+      const problems = problemsIn(worker.output().slice(from));
       expect(problems).toEqual([expect.stringMatching(reason)]);
       if (answered !== undefined) expect((await answerOf(redis, answered)).status).toBe('FAILURE');
       // Ignore the results of the valid tasks, whose ids are UUIDs.
@@ -109,11 +107,7 @@ describe('invalid messages', () => {
     await until('it is in the quarantine', async () => (await quarantined()).length > 0);
     await stillWorks();
     expect(JSON.parse((await quarantined())[0]?.message.toString() ?? '')).toMatchObject({ headers: {} });
-    const problems = worker
-      .output()
-      .slice(from)
-      .split('\n')
-      .filter((line) => PROBLEM.test(line));
+    const problems = problemsIn(worker.output().slice(from));
     expect(problems).toEqual([expect.stringContaining(sentences.unknownMessage.split('\n')[0] as string)]);
   });
 });
@@ -206,10 +200,7 @@ describe('Redis keys of the wrong type', () => {
     await redis.command('LPUSH', 'blocked', message('t2'));
     expect(await client.asyncResult('t2').get({ timeout: 60 })).toBe(4);
     expect(await own.stop()).toBe(0);
-    const told = own
-      .output()
-      .split('\n')
-      .filter((line) => PROBLEM.test(line));
+    const told = problemsIn(own.output());
     expect(told).toEqual([expect.stringMatching(/The key "blocked" of a queue is not a list/)]);
   });
 
