@@ -1,11 +1,12 @@
 /**
  * Builds the previous release from the git history with that release's own build script, so that it is bundled the way
- * its users got it. It shares node_modules with the current code, so only celeriac itself differs.
+ * its users got it. That script installs the packages of the release's lock file. Through a link to the checkout's
+ * node_modules, its `npm ci` would delete the checkout's packages.
  */
-import { cpSync, existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { withLock } from '../bootstrap/lock.mjs';
-import { inCache, inRoot } from '../bootstrap/paths.mjs';
+import { inCache } from '../bootstrap/paths.mjs';
 import { run } from '../bootstrap/run.mjs';
 import { projectRoot, workers } from './places.mjs';
 
@@ -47,5 +48,4 @@ async function checkOut() {
   await run('git', ['archive', '--output', archive, RELEASE, ...SOURCES], { cwd: projectRoot });
   await run('tar', ['xf', archive], { cwd: releaseRoot });
   rmSync(archive);
-  symlinkSync(inRoot('node_modules'), join(releaseRoot, 'node_modules'), 'dir');
 }

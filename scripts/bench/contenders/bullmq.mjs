@@ -1,12 +1,13 @@
 /** BullMQ at concurrency 100, in its own protocol. */
 import { join } from 'node:path';
+import manifest from '../../../package.json' with { type: 'json' };
 import { workers } from '../places.mjs';
 import { TRACE_GC } from '../process-tree.mjs';
 import { QUEUE } from '../workloads/bullmq.mjs';
 
 const withConcurrency = (concurrency) => ({
   id: 'bullmq',
-  label: `BullMQ 6.9.0 -c ${concurrency}`,
+  label: `BullMQ ${manifest.devDependencies.bullmq} -c ${concurrency}`,
   workload: 'bullmq',
   pace: 1,
   resultsAreReal: true,
