@@ -1,10 +1,11 @@
 /** celery-node does less work than Celery: it holds no messages, checks for no stored result and has no remote control. */
 import { join } from 'node:path';
+import manifest from '../../../package.json' with { type: 'json' };
 import { workers } from '../places.mjs';
 
 export const celeryNode = {
   id: 'celery-node',
-  label: 'celery-node 0.5.9',
+  label: `celery-node ${manifest.devDependencies['celery-node']}`,
   workload: 'celery',
   pace: 1,
   resultsAreReal: true,
