@@ -60,6 +60,8 @@ export interface StoredProgress {
   readonly checkpoint: string | null;
   readonly fields: Readonly<Record<string, string>>;
   readonly isFlagged?: boolean;
+  /** When the store applied the action, in microseconds of its own clock. A store in memory keeps the order, and omits it. */
+  readonly appliedAt?: number;
 }
 
 export interface ProgressValues {

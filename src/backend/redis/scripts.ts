@@ -74,8 +74,9 @@ export const APPEND_ONCE = defineScript({
 
 const readProgress = reply.record({
   isFlagged: reply.flag,
+  appliedAt: reply.integer,
   checkpoint: reply.optional(reply.text),
-  flat: reply.list(reply.text),
+  flat: reply.optional(reply.list(reply.text)),
 });
 
 export const PROGRESS = defineChunkedScript({
@@ -88,10 +89,9 @@ export const PROGRESS = defineChunkedScript({
     args: progressArguments(address, action),
   }),
   reply: (given): StoredProgress => {
-    if (!Array.isArray(given)) return { isFlagged: reply.flag(given), checkpoint: null, fields: {} };
-    const { isFlagged, checkpoint, flat } = readProgress(given);
-    const pairs = flat.flatMap((name, i) => (i % 2 === 0 ? [[name, flat[i + 1] as string] as const] : []));
-    return { isFlagged, checkpoint, fields: Object.fromEntries(pairs) };
+    const { isFlagged, appliedAt, checkpoint, flat } = readProgress(given);
+    const pairs = flat?.flatMap((name, i) => (i % 2 === 0 ? [[name, flat[i + 1] as string] as const] : []));
+    return { isFlagged, appliedAt, checkpoint, fields: pairs === undefined ? {} : Object.fromEntries(pairs) };
   },
 });
 

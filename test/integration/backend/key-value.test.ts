@@ -36,7 +36,7 @@ describe.each<[string, () => KeyValue]>([
       const kind = random.pick(['read', 'read', 'write', 'write', 'clear']);
       const own = model.get(call);
       if (kind === 'read') {
-        const read = await applyToProgress(values, address, { kind, withFields: true });
+        const { appliedAt: _, ...read } = await applyToProgress(values, address, { kind, withFields: true });
         expect(read).toEqual({ ...(own ?? { checkpoint: null, fields: {} }), isFlagged: false });
       } else if (kind === 'clear') {
         await applyToProgress(values, address, { kind });
@@ -60,7 +60,10 @@ describe.each<[string, () => KeyValue]>([
   test('progress without an owner is read by every call, until one writes', async () => {
     const values = open();
     const of = (call: string) => ({ key: 'point', hash: 'items', call, takesFront: true });
-    const read = (call: string) => applyToProgress(values, of(call), { kind: 'read', withFields: true });
+    const read = async (call: string) => {
+      const { appliedAt: _, ...stored } = await applyToProgress(values, of(call), { kind: 'read', withFields: true });
+      return stored;
+    };
     await writeProgress(values, ['point', 'items'], { x: '1' }, 'old');
     const old = { checkpoint: 'old', fields: { x: '1' }, isFlagged: false };
     expect([await read('a'), await read('b')]).toEqual([old, old]);
@@ -112,6 +115,18 @@ describe('the accesses of one tick', () => {
       ids.map((id) => (id === 7 ? [null, {}] : [`of ${id}`, { n: `${id}` }])),
     );
     expect(await redis.command('INFO', 'commandstats')).toContain('cmdstat_evalsha:calls=3,');
+  });
+
+  test("tell by the server's clock in which order it has applied them", async () => {
+    const { values } = testBackend(server.freshDb()).backend;
+    const replies = await Promise.all([
+      write(values, 0, { n: 'first' }),
+      applyToProgress(values, address(0), { kind: 'clear' }),
+      write(values, 0, { n: 'last' }),
+    ]);
+    const [first, cleared, last] = replies.map(({ appliedAt }) => appliedAt) as [number, number, number];
+    expect(cleared).toBeGreaterThan(first);
+    expect(last).toBeGreaterThan(cleared);
   });
 
   test('fail alone if one of their keys has another type', async () => {

@@ -6,10 +6,11 @@
 --        and values to set. The call is '' for the one in front.
 --        Switches: 'f' moves the call to the front, 'a' reads all fields, 'k' keeps an existing checkpoint, 'u' writes unless
 --        a flag exists, 'v' takes the first field to set as a version
--- Reply  1 if a flag exists, otherwise 0. For read, pick and an outdated version
---        { that, checkpoint or nil, { field, value, ... } }
+-- Reply  { 1 if a flag exists or else 0, the time in microseconds }. For read, pick and an outdated version, the checkpoint
+--        or nil and { field, value, ... } follow
 --- @include "redis/lua/calls.lua"
 --- @include "redis/lua/chunks.lua"
+--- @include "redis/lua/clock.lua"
 --- @include "backend/redis/lua/progress-of-call.lua"
 
 -- The current access, with the positions of its parts in ARGV.
@@ -111,7 +112,7 @@ local accesses = read_calls(function(first_key, last_key, first, last)
   for i = first_key + 3, last_key do flags[#flags + 1] = KEYS[i] end
   return { first_key, last_key, first, last }
 end)
-local exists = existence_of(flags)
+local exists, time = existence_of(flags), now_seconds * 1e6 + now_micros
 
 -- No access counts toward MAX_WORK. If the chunk were cut short, the rest would be sent again, and could arrive after a
 -- later access of the same run.
@@ -125,7 +126,7 @@ return answer_calls(accesses, function(access)
   first_set = first_dropped + dropped
 
   local flagged = last_key > first_key + 2 and exists(unpack(KEYS, first_key + 3, last_key)) and 1 or 0
-  if flagged == 1 and has('u') then return flagged end
+  if flagged == 1 and has('u') then return { flagged, time } end
   local found, checkpoint = apply(ARGV[first])
-  return found and { flagged, checkpoint or false, found } or flagged
+  return found and { flagged, time, checkpoint or false, found } or { flagged, time }
 end)

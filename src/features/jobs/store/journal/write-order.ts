@@ -12,12 +12,11 @@ interface Write<Reply> {
   hasOvertaken: boolean;
 }
 
-export class WriteOrder<Reply> {
+export class WriteOrder<Reply extends { readonly appliedAt?: number }> {
   /** In the order of their calls. */
   readonly #open: Write<Reply>[] = [];
-  #sends = 0;
-  /** The number of the latest send among the writes that have ended. */
-  #lastEnded = 0;
+  /** When the store applied the write that has ended last. Infinity if that has failed, so that the time is unknown. */
+  #lastAppliedAt = 0;
 
   /** Calls `attempt` at once. It must be safe to repeat. */
   run(attempt: () => Promise<Reply>): Promise<Reply> {
@@ -29,30 +28,32 @@ export class WriteOrder<Reply> {
   }
 
   #send(write: Write<Reply>): void {
-    const number = (this.#sends += 1);
+    // Nothing is compared for such a write, so a clock that is set back cannot repeat it forever.
+    const isSentFirst = write === this.#open[0];
     write.hasOvertaken = false;
     orRejection(write.attempt).then(
       (reply) => {
-        // Replies that arrive together may be passed on in any order. So a write that was sent before the repeat of an
-        // earlier one has overtaken that, even if its reply comes later.
-        write.hasOvertaken = write !== this.#open[0] || number < this.#lastEnded;
+        // Replies that arrive together may be passed on in any order. So a write may have overtaken an earlier one even if
+        // its reply comes later, and only the store's clock shows that.
+        const { appliedAt = Infinity } = reply;
+        write.hasOvertaken = write !== this.#open[0] || (!isSentFirst && appliedAt < this.#lastAppliedAt);
         if (!write.hasOvertaken) {
-          this.#end(write, number);
+          this.#end(write, appliedAt);
           write.resolve(reply);
         }
         this.#repeatFirst();
       },
       (error: unknown) => {
-        this.#end(write, number);
+        this.#end(write, Infinity);
         write.reject(error);
         this.#repeatFirst();
       },
     );
   }
 
-  #end(write: Write<Reply>, number: number): void {
+  #end(write: Write<Reply>, appliedAt: number): void {
     this.#open.splice(this.#open.indexOf(write), 1);
-    this.#lastEnded = Math.max(this.#lastEnded, number);
+    this.#lastAppliedAt = appliedAt;
   }
 
   /** Repeats the first writes, as far as they have overtaken. */

@@ -46,9 +46,9 @@ test('a write whose reply comes after that of a later repeat is repeated too', a
       const text = action.kind === 'write' ? action.checkpoint : '';
       if (text === 'a') await first.promise;
       const isRepeat = applied.includes(text);
-      applied.push(text);
+      const appliedAt = applied.push(text);
       if (text === 'c' && !isRepeat) await third.promise;
-      return { checkpoint: null, fields: {} };
+      return { checkpoint: null, fields: {}, appliedAt };
     },
   };
   const progress = new Progress({ id: 'id', keys: STANDARD_KEYS, values: () => values, call: () => 'call' });
@@ -59,4 +59,22 @@ test('a write whose reply comes after that of a later repeat is repeated too', a
   third.resolve(undefined);
   await c;
   expect(applied).toEqual(['b', 'c', 'a', 'b', 'c']);
+});
+
+test.each([
+  ['is repeated if the store has applied it first', [2, 1, 3], ['a', 'b', 'b']],
+  ['is repeated only once if the clock of the store is set back', [9, 2, 3], ['a', 'b', 'b']],
+  ['is not repeated if the store has applied it second', [1, 2], ['a', 'b']],
+  ['is not repeated if the clock of the store has not moved', [1, 1], ['a', 'b']],
+])('a write whose reply comes in its order %s', async (_, times, expected) => {
+  const sent: string[] = [];
+  const values: ProgressValues = {
+    async progress(_address, action) {
+      const count = sent.push(action.kind === 'write' ? action.checkpoint : '');
+      return { checkpoint: null, fields: {}, appliedAt: times[count - 1] as number };
+    },
+  };
+  const progress = new Progress({ id: 'id', keys: STANDARD_KEYS, values: () => values, call: () => 'call' });
+  await Promise.all(['a', 'b'].map((text) => progress.write(text)));
+  expect(sent).toEqual(expected);
 });
