@@ -10,6 +10,7 @@ import { forwarded, withForwarded } from '../protocol/forwarding.ts';
 import { keepVerbatim, plainForm } from '../protocol/serializers/verbatim.ts';
 import type { ResultBase } from '../results/result-base.ts';
 import { annotated } from '../tasks/annotations.ts';
+import { noteReplacementSend, refuseLateReplacement } from '../tasks/context/asked-replacement.ts';
 import { partsOf as contextPartsOf, type TaskCanvas, type TaskContext } from '../tasks/context/context.ts';
 import { Ignore, replacedBy, replacedWith, type Replacement } from '../tasks/outcome/predicates.ts';
 import type { TaskRequest } from '../tasks/outcome/request.ts';
@@ -86,10 +87,22 @@ async function replace(context: TaskContext, given: unknown, { app, features }: 
     const result = await replacement.runEagerly([], {}, {});
     return replacedBy(await result.get());
   }
-  // Send the replacement, and end this task with Ignore, which stores no result. The replacement later stores its own
-  // result under the same id, so the tasks that this task has sent do not appear in that result's `children`.
-  const sent = describe(request.id, replacement, app);
+  return noteReplacementSend(context, sendReplacement(context, replacement, app));
+}
+
+/**
+ * Returns the Ignore that ends the task without a result. The replacement later stores its own under the same id, so the
+ * tasks that this task has sent do not appear in that result's `children`.
+ */
+async function sendReplacement(
+  context: TaskContext,
+  replacement: Signature,
+  app: RunningTaskPorts['app'],
+): Promise<Ignore> {
+  const sent = describe(context.request.id, replacement, app);
   const { runtime, run } = contextPartsOf(context);
+  // The run may have reached its hard time limit during the hook `onReplace`.
+  refuseLateReplacement(context);
   if (run !== undefined && (await runtime.mayReplace?.(run)) === false) return new Ignore();
   continueCanvas(context);
   await trackSend(app, replacement.task, () => replacement.dispatch([], {}, {}));

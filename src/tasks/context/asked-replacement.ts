@@ -1,4 +1,5 @@
 /** Tracks the calls of `task.replace`, so that a run ends with its replacement even if the handler drops the promise or its Ignore. */
+import { IllegalStateError } from '../../errors.ts';
 import { Observed } from '../../util/async/observed.ts';
 import { describeReason, isIgnore, isRetry } from '../outcome/predicates.ts';
 import type { TaskLogger } from '../outcome/task-logger.ts';
@@ -6,10 +7,17 @@ import { isInHook, isLate } from './write-guard.ts';
 
 /** A property of the run's context, because a WeakMap lookup for every run would slow the hot path. */
 const ASKED = Symbol.for('celeriac.askedReplacements');
+const SENDING = Symbol.for('celeriac.replacementSend');
 
 interface Run {
+  [SENDING]?: Promise<unknown> | undefined;
   readonly logger: TaskLogger;
   [ASKED]?: { readonly replacing: Promise<never>; readonly shown: { readonly isAwaited: boolean } }[];
+}
+
+/** The replacement of a run that has ended would overwrite its outcome. */
+export function refuseLateReplacement(run: { readonly name: string }): void {
+  if (isLate(run)) throw new IllegalStateError(`task "${run.name}" cannot be replaced: its run has ended`);
 }
 
 /**
@@ -44,4 +52,16 @@ export function replacementEnd(run: Run, thrown?: unknown): Promise<unknown> | u
       });
     return sent;
   });
+}
+
+/** Records the send of a replacement until it has ended. */
+export function noteReplacementSend<Result>(run: Run, sending: Promise<Result>): Promise<Result> {
+  run[SENDING] = sending;
+  return sending.finally(() => {
+    if (run[SENDING] === sending) run[SENDING] = undefined;
+  });
+}
+
+export function replacementSendOf(run: Run): Promise<unknown> | undefined {
+  return run[SENDING];
 }

@@ -1,5 +1,6 @@
 /** While Redis refuses all writes, only the sends of a worker's tasks wait. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { once } from 'node:events';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
@@ -89,5 +90,41 @@ describe.each([
     });
     await result.get();
     expect(await queuedNumbers()).toEqual([...sends.keys()]);
+  });
+});
+
+describe('a replacement that waits beyond the hard time limit', () => {
+  /** Returns after the outage. */
+  async function replaceInOutage(afterwards: () => unknown) {
+    const outage = Promise.withResolvers<void>();
+    const next = app.task('next', () => 'done');
+    const replaces = app.task('replaces', { bind: true, timeLimit: 2 }, (task) =>
+      outage.promise.then(() => task.replace(next.s())).finally(afterwards),
+    );
+    // This starts later with the same limit, so its failure shows that the first one's has passed.
+    const hangs = app.task('hangs', { bind: true, timeLimit: 2 }, async ({ signal }) => {
+      await refuse().then(() => outage.resolve());
+      await once(signal, 'abort');
+    });
+    await testWorker(app).start();
+    onCleanup(accept);
+    const result = await replaces.applyAsync({ linkError: app.signature('undo', { queue: 'errbacks' }) });
+    await expect((await hangs.delay()).get()).rejects.toThrow('TimeLimitExceeded');
+    await accept();
+    return result;
+  }
+
+  test('goes on, and its task does not fail', async () => {
+    const result = await replaceInOutage(() => undefined);
+    expect(await result.get()).toBe('done');
+    expect(await redis.command('LLEN', 'errbacks')).toBe(0);
+    expect(lines.filter((line) => line.includes('exceeded for replaces'))).toEqual([]);
+  });
+
+  test('leaves the limit in force for the rest of the handler', async () => {
+    const hasTimedOut = () => lines.some((line) => line.includes('exceeded for replaces'));
+    await replaceInOutage(() => until('the limit', hasTimedOut));
+    await until('the limit', hasTimedOut);
+    expect(lines.filter((line) => line.includes('exceeded for replaces'))).toHaveLength(1);
   });
 });

@@ -55,12 +55,16 @@ export class LimitTimers {
       });
       this.#soft = { seconds: soft, dueAt, cancel };
     }
-    if (hard !== null) {
-      this.#cancelHard = this.#at(this.#startedAt + hard * 1000, () => {
-        this.clear();
-        this.#handlers.hard(hard);
-      });
-    }
+    if (hard !== null) this.#setHard(hard, this.#startedAt);
+  }
+
+  /** Counts a hard limit anew once `pause` has settled, unless the limits are set or cleared before. */
+  restartHardLimit(seconds: number, pause: Promise<unknown>): void {
+    const waiting = (): void => undefined;
+    this.#cancelHard = waiting;
+    void Promise.allSettled([pause]).then(() => {
+      if (this.#cancelHard === waiting) this.#setHard(seconds, this.#clock.now());
+    });
   }
 
   /**
@@ -79,6 +83,13 @@ export class LimitTimers {
     this.#cancelHard?.();
     this.#soft = undefined;
     this.#cancelHard = undefined;
+  }
+
+  #setHard(seconds: number, from: number): void {
+    this.#cancelHard = this.#at(from + seconds * 1000, () => {
+      this.clear();
+      this.#handlers.hard(seconds);
+    });
   }
 
   #at(dueAt: number, run: () => void): () => void {

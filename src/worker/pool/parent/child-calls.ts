@@ -87,7 +87,9 @@ export class ChildCalls {
       }
       case 'replace': {
         const request = this.#options.requestOf(call.run);
-        return request === undefined || runtime.mayReplace?.(request);
+        if (request === undefined || (await runtime.mayReplace?.(request)) === false) return false;
+        // A child with other runs outlives this one's hard time limit, which may have passed meanwhile.
+        return this.#options.requestOf(call.run) !== undefined;
       }
       case 'value':
         if (!KEY_VALUE_METHODS.includes(call.method)) throw new IllegalStateError(`there is no ${call.method}`);

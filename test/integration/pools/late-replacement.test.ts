@@ -1,0 +1,32 @@
+/** A handler that outlives its hard time limit cannot replace its task, which has failed. */
+import { describe, expect, test } from '@jest/globals';
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { tempFolder, useRedis } from '../../support/fixture.ts';
+import { startWorker } from '../../support/processes.ts';
+import { openShop } from '../../support/shop.ts';
+import { until } from '../../support/until.ts';
+
+const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'terminated.mjs');
+const server = useRedis();
+
+describe.each([
+  ['pool async', ['-c', '2']],
+  ['a child that has another task', ['-P', 'prefork', '-c', '1', '--child-concurrency', '2']],
+])('in %s', (_, args) => {
+  test.each(['handler', 'hook'])('no replacement is sent if the limit has passed in the %s', async (where) => {
+    const [broker, folder] = [server.freshDb(), tempFolder()];
+    const [gate, otherGate] = [join(folder, 'late'), join(folder, 'other')];
+    const { app } = openShop(broker);
+    await startWorker({ broker }, { app: APP, args: [...args, '--without-mingle'] });
+    const other = await app.sendTask('gated', { args: [otherGate] });
+    await until('the other task', () => existsSync(`${otherGate}.begun`));
+    const late = await app.sendTask(`late.${where}`, { args: [gate] });
+    await expect(late.get()).rejects.toThrow('TimeLimitExceeded');
+    writeFileSync(gate, '');
+    await until('the end of the call', () => existsSync(`${gate}.ended`));
+    writeFileSync(otherGate, '');
+    await other.get();
+    expect(await app.broker.command('LLEN', late.id)).toBe(0);
+  });
+});
