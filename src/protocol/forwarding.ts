@@ -18,7 +18,7 @@ import {
   mayDiffer,
   plainForm,
 } from './serializers/verbatim.ts';
-import type { TaskBody, TaskEmbed } from './task-message.ts';
+import { PAYLOAD_TEXT, type OwnArguments, type TaskBody, type TaskEmbed } from './task-message.ts';
 import { UnsupportedValueError } from './values/unsupported-value.ts';
 import { globalSingleton } from '../util/values/global-singleton.ts';
 import { asText, noteUntyped } from './values/as-text.ts';
@@ -85,7 +85,15 @@ export function withForwarded<Holder extends Readonly<Record<keyof TaskEmbed, un
 
 /** Like `readBody`, for a task message. A type that is unknown here is refused only in the task's own arguments. */
 export function readTaskPayload(envelope: Envelope, options: ReadBodyOptions): unknown {
-  return readBody(envelope, options, isForwarder(envelope.headers['task']) ? loadsForwarder : loadsCall);
+  const { task, compression } = envelope.headers;
+  return readBody(envelope, options, isForwarder(task) ? loadsForwarder : compression ? loadsCompressed : loadsCall);
+}
+
+/** Keeps the text for `differingArguments`, which cannot await a second decompression. */
+function loadsCompressed(text: string): unknown {
+  const payload = loadsCall(text);
+  const isKept = typeof payload === 'object' && payload !== null && mayDiffer(text);
+  return isKept ? Object.defineProperty(payload, PAYLOAD_TEXT, { value: text }) : payload;
 }
 
 /** Up to this length of a body, searching its arguments for typed values costs less than noting that it has none. */
@@ -164,7 +172,7 @@ function partsOf(body: unknown): BodyParts {
   return { args: embed['args'], kwargs: embed['kwargs'], embed };
 }
 
-export type OwnArguments = Pick<TaskBody, 'args' | 'kwargs'>;
+type VerbatimOfBody = Pick<TaskBody, 'verbatim'>;
 
 const AGAIN = { accept: new Set([JSON_TYPE]), maxBytes: constants.MAX_STRING_LENGTH };
 
@@ -172,12 +180,17 @@ const AGAIN = { accept: new Set([JSON_TYPE]), maxBytes: constants.MAX_STRING_LEN
  * Decodes a message again for the verbatim form of the task's own arguments, which only retries, reruns, jobs and Python's
  * locks need. Returns null if the message is not JSON. The message must have been decoded successfully before.
  */
-export async function verbatimArguments(envelope: Envelope): Promise<OwnArguments | null> {
+export async function verbatimArguments(
+  envelope: Envelope,
+  { verbatim }: VerbatimOfBody = {},
+): Promise<OwnArguments | null> {
+  if (typeof verbatim === 'object') return verbatim;
   return isJson(envelope) ? ownArguments(await readBody(envelope, AGAIN, loadsVerbatim)) : null;
 }
 
-/** Like `verbatimArguments`, but returns null if the plain form is the same, and for a compressed message, which may need an await. */
-export function differingArguments(envelope: Envelope): OwnArguments | null {
+/** Like `verbatimArguments`, but needs the message's body, and may return null if the plain form is the same. */
+export function differingArguments(envelope: Envelope, { verbatim }: VerbatimOfBody): OwnArguments | null {
+  if (verbatim !== undefined) return typeof verbatim === 'string' ? differingIn(verbatim) : verbatim;
   if (!isJson(envelope) || envelope.headers['compression']) return null;
   return differingIn(bodyBytes(envelope).toString());
 }

@@ -36,10 +36,10 @@ export async function sendRetry(
   const { headers, body, envelope, deliveryInfo, type } = request;
   const { options } = plan;
   const own = type.definition.options;
-  const received = await verbatimArguments(request.delivery.decode());
+  const received = await verbatimArguments(request.delivery.decode(), body);
   const { parameters } = type.definition;
   // Unchanged arguments get their types back from the body first. `received` is not enough for that: only JSON has a
-  // verbatim form, and a resumed job has other arguments than its message.
+  // verbatim form, and a gate may have added arguments.
   const typed = keepUnchanged(nextArguments(plan, body, parameters), body, parameters);
   const { args, kwargs } = received === null ? typed : keepUnchanged(typed, received, parameters);
   const current = keepVerbatim({ args: body.args, kwargs: body.kwargs }, received);

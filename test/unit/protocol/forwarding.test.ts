@@ -1,6 +1,9 @@
 /** The verbatim form of JSON, and its way through a task's body. */
+import { deflateSync } from 'node:zlib';
 import { expect, test } from '@jest/globals';
-import { forwarded, loadsCall } from '../../../src/protocol/forwarding.ts';
+import { encodeEnvelope } from '../../../src/protocol/envelope.ts';
+import { differingArguments, forwarded, loadsCall } from '../../../src/protocol/forwarding.ts';
+import { readWholeMessage } from '../../../src/protocol/read-message.ts';
 import { registerType } from '../../../src/protocol/serializers/json-types.ts';
 import { dumps, loads } from '../../../src/protocol/serializers/json.ts';
 import { acceptSet, decodePayload, encodePayload } from '../../../src/protocol/serializers/serializers.ts';
@@ -108,3 +111,23 @@ test("an unknown type inside a registered one is passed on, and is refused in th
   expect(dumps(forwarded(embed.chord))).toBe(`{"args": [${both}]}`);
   expect(() => loadsCall(`[[${both}], {}, null]`)).toThrow('unknown __type__ "money"');
 });
+
+test.each([
+  ['2', { task: 't', id: 'i' }, '[[7.0], {"a": 1.0}, null]', '{"args": [7.0], "kwargs": {"a": 1.0}}'],
+  ['1', {}, '{"task": "t", "id": "i", "args": [7.0]}', '{"args": [7.0], "kwargs": {}}'],
+  ['2', { task: 't', id: 'i' }, '[[7], {}, null]', 'null'],
+])(
+  'a compressed body of protocol %s keeps its text only if it may differ (%#)',
+  async (_version, headers, text, sent) => {
+    const raw = encodeEnvelope({
+      body: deflateSync(text).toString('base64'),
+      contentType: 'application/json',
+      contentEncoding: 'utf-8',
+      headers: { ...headers, compression: 'application/x-gzip' },
+      properties: { body_encoding: 'base64', delivery_tag: 'tag' },
+    });
+    const { envelope, body } = await readWholeMessage(raw, { accept: acceptSet(['json']), maxBytes: 1000 });
+    expect(body.verbatim).toBe(sent === 'null' ? undefined : text);
+    expect(dumps(differingArguments(envelope, body))).toBe(sent);
+  },
+);

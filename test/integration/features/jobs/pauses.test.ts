@@ -400,16 +400,65 @@ describe("a job's pythonLock", () => {
     return worker;
   }
 
-  test.each(['resumeJob', 'restartJob'] as const)('is released after %s if its key is a whole float', async (verb) => {
+  describe('with a whole float as its key', () => {
     const lock = 'qo_import_file-7.0';
-    await work(async (task) => (task.request.id === ID ? pauseItself(task) : task.request.args));
-    await command('SET', lock, '1');
-    await manager.app.sendTask('import', { taskId: ID, args: [new WholeFloat(7)] });
-    await isShelved();
-    const id = await manager[verb](ID);
-    expect(await manager.app.asyncResult(id).get({ timeout: 30 })).toEqual([7]);
-    expect(await command('HGET', keys.record(id), 'message')).toContain('"args": [7.0]');
-    await until('the release', async () => (await command('EXISTS', lock)) === 0);
+    const isGone = () => until('the release', async () => (await command('EXISTS', lock)) === 0);
+    const stored = (id: string, field = 'message') => command('HGET', keys.record(id), field);
+
+    async function pausedWith(options: object): Promise<void> {
+      await command('SET', lock, '1');
+      await manager.app.sendTask('import', { taskId: ID, args: [new WholeFloat(7)], ...options });
+      await isShelved();
+    }
+
+    // Only zstd is decompressed asynchronously.
+    test.each([
+      ['resumeJob', undefined],
+      ['restartJob', undefined],
+      ['resumeJob', 'gzip'],
+      ['restartJob', 'zstd'],
+    ] as const)('is released after %s, with the compression %s', async (verb, compression) => {
+      await work(async (task) => (task.request.id === ID ? pauseItself(task) : task.request.args));
+      await pausedWith({ compression });
+      const id = await manager[verb](ID);
+      expect(await manager.app.asyncResult(id).get({ timeout: 30 })).toEqual([7]);
+      expect(await stored(id)).toContain('"args": [7.0]');
+      await isGone();
+    });
+
+    const options = new Map<string, unknown>([
+      ['b', new WholeFloat(2)],
+      ['1', 3],
+    ]);
+    test.each([
+      ['no arguments', {}, undefined, '"args": [7.0, {"b": 2.0, "1": 3}]'],
+      ['another second argument', { mode: new WholeFloat(5) }, 'zstd', '"kwargs": {"file": 7.0, "mode": 5.0'],
+      ['an integer instead', { mode: 2 }, undefined, '"kwargs": {"file": 7.0, "mode": 2,'],
+    ])('is released after a resume from Python with %s, and its retry', async (_what, given, compression, text) => {
+      const app = appAt(url);
+      const pythonLock = { library: 'celery-once', keys: ['file'] } as const;
+      app.task('import', { bind: true, job: true, pythonLock }, async (task, file: number, mode: unknown) => {
+        if (task.request.id === ID) await pauseItself(task);
+        if (task.request.retries === 0) throw task.retry({ countdown: 0 });
+        return [file, typeof mode];
+      });
+      await testWorker(app).start();
+      await pausedWith({ args: [new WholeFloat(7), options] });
+      const kwargs = { ...given, original_job_id: ID };
+      const result = await manager.app.sendTask('import', { kwargs, ...(compression && { compression }) });
+      expect(await result.get({ timeout: 30 })).toEqual([7, 'mode' in given ? 'number' : 'object']);
+      expect(await stored(result.id)).toContain(text);
+      expect(await stored(result.id, 'replacement')).toContain(text);
+      await isGone();
+    });
+
+    test('is released by the job that Python has resumed without arguments', async () => {
+      await work(async (task) => (task.request.id === ID ? pauseItself(task) : task.request.args));
+      await pausedWith({});
+      const result = await manager.app.sendTask('import', { kwargs: { original_job_id: ID } });
+      expect(await result.get({ timeout: 30 })).toEqual([7]);
+      await isGone();
+    });
   });
 
   test('is released by the cancel of the paused job, without a worker, and only once', async () => {
