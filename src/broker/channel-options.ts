@@ -44,8 +44,8 @@ export interface ChannelOptions {
   readonly maxMessageBytes: number;
   /** A larger message would exhaust this process's heap before a crash could be counted. @defaultValue no limit */
   readonly maxParsableBytes?: number;
-  /** Makes a dead letter of such a message, and may fail its task first. The delivery's envelope has no body. */
-  readonly refuse?: (delivery: Delivery, error: Error) => Promise<void>;
+  /** Makes a dead letter of a message over either limit, and may fail its task first. The envelope has only its body's end. */
+  readonly refuse?: (delivery: Delivery, error: Error) => void;
   readonly quarantineMaxLength: number;
   /** If true, recovering a dead worker's messages records the crash in each of them. @defaultValue false */
   readonly recordsCrashes?: boolean;

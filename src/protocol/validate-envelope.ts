@@ -9,7 +9,7 @@ import { checkEnvelopeDepth, toEnvelope, type Envelope } from './envelope.ts';
 import { normalizeHeaders } from './redelivery.ts';
 import { parsableJson } from './serializers/json-limits.ts';
 import { loads } from './serializers/json.ts';
-import { UnsupportedValueError } from './values/unsupported-value.ts';
+import { TooLargeError } from './values/unsupported-value.ts';
 
 export interface ValidMessage {
   /** The envelope's JSON, in a form that kombu can restore. */
@@ -54,24 +54,17 @@ function checkProperties({ delivery_info: info, delivery_tag: tag, priority }: E
 /** @throws DecodeError if parsing a message of this size would exhaust the heap */
 export function requireParsable(bytes: number, maxBytes = Infinity): void {
   if (bytes <= maxBytes) return;
-  throw new UnsupportedValueError(
+  throw new TooLargeError(
     `the message has ${bytes} bytes, and this worker's heap can parse at most ${maxBytes}. Send smaller arguments, or give the workers a larger heap`,
   );
 }
 
-const BODY_START = '{"body": "';
-const MAX_REST_BYTES = 1_048_576;
-
 /**
- * Reads a message that is too large to parse, with an empty body. Returns undefined unless it is valid, and begins with
- * its body as kombu and celeriac write it.
+ * Reads a message that is too large to parse. The result has only the end of the body.
+ * @param rest - the message from the body's closing quote on
+ * @throws DecodeError
  */
-export function envelopeWithoutBody(message: Buffer): Envelope | undefined {
-  const rest = message.subarray(message.indexOf('"', BODY_START.length));
-  if (message.toString('latin1', 0, BODY_START.length) !== BODY_START || rest.length > MAX_REST_BYTES) return undefined;
-  try {
-    return validateEnvelope(Buffer.concat([Buffer.from(BODY_START), rest])).envelope;
-  } catch {
-    return undefined;
-  }
+export function envelopeFromTail(bodyEnd: Buffer, rest: Buffer): Envelope {
+  const { envelope } = validateEnvelope(Buffer.concat([Buffer.from('{"body": "'), rest]));
+  return { ...envelope, body: bodyEnd.toString('latin1') };
 }

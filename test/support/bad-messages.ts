@@ -201,6 +201,7 @@ function badBodies(): BadMessage[] {
       'a compression bomb',
       { headers: { compression: 'application/x-gzip' }, bodyBytes: bomb() },
       /more than 100000000 bytes|over .*100000000/,
+      { answered: 'b-a-compression-bomb', differsFromCelery: true },
     ),
     body('JSON nested 100,000 deep', { bodyText: '['.repeat(100_000) + ']'.repeat(100_000) }, /nested/, {
       answered: 'b-JSON-nested-100-000-deep',

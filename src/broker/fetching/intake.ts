@@ -6,17 +6,16 @@
  * Python worker tries to restore a malformed one (lua/scores.lua). This class reveals the valid ones by giving them a
  * normal score, and turns the others into dead letters. See docs/contributing/adr/0012-validation-in-the-worker.md.
  */
-import { DecodeError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { unwrapEntry } from '../../protocol/redelivery.ts';
 import {
-  envelopeWithoutBody,
+  envelopeFromTail,
   requireParsable,
   validateEnvelope,
   type ValidMessage,
 } from '../../protocol/validate-envelope.ts';
-import { UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
+import { TooLargeError, UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { deferred } from '../../util/async/deferred.ts';
 import type { BrokerKeys } from '../base/keys.ts';
@@ -29,6 +28,7 @@ import { READ_ENTRIES, REVEAL } from '../holding/scripts.ts';
 import type { Unacked } from '../holding/unacked.ts';
 import { MAX_CHUNK, MAX_CHUNK_BYTES } from './demand.ts';
 import type { Numbering } from './numbering.ts';
+import { READ_TAIL } from './scripts.ts';
 
 export interface IntakeOptions {
   readonly redis: RedisPort;
@@ -38,7 +38,7 @@ export interface IntakeOptions {
   /** See `ChannelOptions`. */
   readonly maxParsableBytes?: number;
   /** See `ChannelOptions`. */
-  readonly refuse?: (delivery: Delivery, error: Error) => Promise<void>;
+  readonly refuse?: (delivery: Delivery, error: Error) => void;
   /** Set if the worker has tasks whose messages need a position. */
   readonly numbering?: Numbering | undefined;
   readonly revokes?: RevokeFeed;
@@ -94,7 +94,7 @@ export class Intake {
     const { maxMessageBytes } = this.#options;
     if (typeof message === 'number' || (typeof message !== 'string' && message.length > maxMessageBytes)) {
       const limit = `celeriac_max_message_bytes (${maxMessageBytes})`;
-      return new DecodeError(`the message has ${sizeOf(message)} bytes, over ${limit}`);
+      return new TooLargeError(`the message has ${sizeOf(message)} bytes, over ${limit}`);
     }
     try {
       if (typeof message !== 'string') requireParsable(message.length, this.#options.maxParsableBytes);
@@ -114,12 +114,13 @@ export class Intake {
   async accept(unacked: Unacked, chunk: readonly Fetched[], state: 'hidden' | 'due' | 'early'): Promise<void> {
     const deliveries: Delivery[] = [];
     const rewritten = new Set<Delivery>();
+    const rejections: Promise<void>[] = [];
     for (const fetched of chunk) {
       const { position, message } =
         typeof fetched.message === 'number' ? { ...fetched, position: null } : splitPosition(fetched.message);
       const valid = this.validate(message);
       if (valid instanceof Error) {
-        this.#reject(unacked, { ...fetched, message }, position, valid);
+        rejections.push(this.#reject(unacked, { ...fetched, message }, position, valid));
         continue;
       }
       const delivery = new Delivery(unacked, fetched.field, fetched.queue, valid.raw, valid.envelope, state === 'due');
@@ -137,6 +138,7 @@ export class Intake {
     if (rewritten.size > 0) await unacked.reveal(deliveries, rewritten);
     if (state === 'hidden' && rewritten.size === 0) this.#deliverAndReveal(unacked, deliveries);
     else this.#deliver(deliveries);
+    if (rejections.length > 0) await Promise.all(rejections);
   }
 
   /**
@@ -203,21 +205,36 @@ export class Intake {
     sent.resolve(true);
   }
 
-  #reject(unacked: Unacked, { field, queue, message }: Fetched, position: number | null, error: Error): void {
-    const { logger, keys, refuse } = this.#options;
+  /** Waits only for the end of a message that is too large, so that a slow result backend cannot stop the fetching. */
+  async #reject(
+    unacked: Unacked,
+    { field, queue, message }: Fetched,
+    position: number | null,
+    error: Error,
+  ): Promise<void> {
+    const { redis, logger, keys, refuse } = this.#options;
     const { message: reason } = error;
     logger.critical(
       `Can't decode message of queue "${queue}": ${printable(reason)}. Its ${sizeOf(message)} bytes are kept in ${keys.quarantine}`,
     );
     // Register the invalid message as in flight until it has been moved from `unacked` to the dead letters. Otherwise
     // `reconcile` could find it in Redis, conclude that this process never received it, and process it a second time.
-    const isTooLarge = error instanceof UnsupportedValueError && Buffer.isBuffer(message);
-    const envelope = isTooLarge ? envelopeWithoutBody(message) : undefined;
-    const delivery = new Delivery(unacked, field, queue, '', envelope);
+    const delivery = new Delivery(unacked, field, queue, '');
     this.#setPosition(delivery, position);
     this.inFlight.add(delivery);
-    const ending = (envelope && refuse?.(delivery, error)) ?? delivery.deadLetter(reason);
-    ending.catch((cause: unknown) => logger.error('Could not store a dead letter', { error: cause }));
+    if (refuse !== undefined && (error instanceof TooLargeError || error instanceof UnsupportedValueError)) {
+      const envelope = await unacked
+        .retry(READ_TAIL.name, () => READ_TAIL.run(redis, keys, field, queue))
+        .then((tail) => tail && envelopeFromTail(tail.bodyEnd, tail.rest))
+        .catch(() => null);
+      if (envelope !== null) {
+        delivery.replaceMessage('', envelope);
+        return refuse(delivery, new TooLargeError(reason));
+      }
+    }
+    delivery
+      .deadLetter(reason)
+      .catch((cause: unknown) => logger.error('Could not store a dead letter', { error: cause }));
   }
 }
 

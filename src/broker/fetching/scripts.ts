@@ -96,6 +96,19 @@ export const TAKE = defineScript({
   }),
 });
 
+/** Has room for a chain of thousands of tasks. A multiple of 4, so that the end of a base64 body can be decoded. */
+const MAX_TAIL_BYTES = 4_194_304;
+
+export const READ_TAIL = defineScript({
+  file: 'broker/fetching/lua/read-tail.lua',
+  call: (keys: BrokerKeys, field: string, queue: string) => ({
+    keys: [keys.unacked],
+    args: [field, Buffer.byteLength(`, "", ${JSON.stringify(queue)}]`), MAX_TAIL_BYTES],
+  }),
+  binary: true,
+  reply: reply.optional(reply.record({ bodyEnd: reply.bytes, rest: reply.bytes })),
+});
+
 /** @returns the message that is now in the inbox, or whether the list has one that only TAKE may remove */
 export const MOVE_PLAIN = defineScript({
   file: 'broker/fetching/lua/move-plain.lua',

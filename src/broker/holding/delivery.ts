@@ -149,7 +149,7 @@ export class Delivery {
     this.#envelope = undefined;
   }
 
-  /** Records that a later debounced call has overwritten the message in Redis. */
+  /** Sets the message, as after a later debounced call has overwritten it in Redis. */
   replaceMessage(raw: string, envelope: Envelope): void {
     this.raw = raw;
     this.#envelope = envelope;

@@ -2,7 +2,7 @@
  * Collects a decompressor's output up to a size limit. The buffer grows with the actual output, never with a declared
  * size.
  */
-import { DecodeError } from '../../errors.ts';
+import { TooLargeError } from '../values/unsupported-value.ts';
 
 const INITIAL_SIZE = 16 * 1024;
 
@@ -32,7 +32,7 @@ export class BoundedOutput {
 
   #grow(by: number): void {
     const needed = this.#length + by;
-    if (needed > this.#maxBytes) throw new DecodeError(`content decompresses to more than ${this.#maxBytes} bytes`);
+    if (needed > this.#maxBytes) throw new TooLargeError(`content decompresses to more than ${this.#maxBytes} bytes`);
     const larger = Buffer.allocUnsafe(Math.min(Math.max(needed, this.#buffer.length * 2), this.#maxBytes));
     this.#buffer.copy(larger, 0, 0, this.#length);
     this.#buffer = larger;

@@ -4,6 +4,7 @@
  */
 import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { DecodeError } from '../../errors.ts';
+import { TooLargeError } from '../values/unsupported-value.ts';
 
 const MAGIC = 0xfd2fb528;
 
@@ -29,7 +30,7 @@ export function zstdCompress(data: Buffer): Buffer {
 /** @throws DecodeError if the content exceeds `maxBytes`, or zlib's own error on corrupt data */
 export function zstdDecompress(data: Buffer, maxBytes: number): Buffer {
   const size = declaredSizeOf(data);
-  if (size > maxBytes) throw new DecodeError(`zstd content decompresses to more than ${maxBytes} bytes`);
+  if (size > maxBytes) throw new TooLargeError(`zstd content decompresses to more than ${maxBytes} bytes`);
   const content = zstdDecompressSync(data, { maxOutputLength: Math.max(size, 1) });
   // Compare with the size in the frame header to detect truncated input. Node.js does not throw in that case, and
   // returns the part that it could decompress.

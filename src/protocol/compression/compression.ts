@@ -9,6 +9,7 @@ import { brotliCompressSync, brotliDecompressSync, deflateSync, inflateSync } fr
 import { DecodeError, EncodeError } from '../../errors.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { saferepr } from '../values/saferepr.ts';
+import { TooLargeError } from '../values/unsupported-value.ts';
 
 export interface Compressed {
   readonly data: Buffer;
@@ -128,7 +129,7 @@ export function decompress(data: Buffer, name: string, maxBytes: number): Buffer
 function toDecodeError(error: unknown, contentType: string, maxBytes: number): DecodeError {
   if (error instanceof DecodeError) return error;
   if ((error as { code?: unknown }).code === 'ERR_BUFFER_TOO_LARGE') {
-    return new DecodeError(`${contentType} content decompresses to more than ${maxBytes} bytes`);
+    return new TooLargeError(`${contentType} content decompresses to more than ${maxBytes} bytes`);
   }
   const reason = errorMessage(error);
   return new DecodeError(`cannot decompress ${contentType}: ${reason}`, { cause: error });

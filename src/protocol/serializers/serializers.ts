@@ -27,10 +27,10 @@ export interface EncodedPayload {
 }
 
 export const JSON_TYPE = 'application/json';
-const MSGPACK_TYPE = 'application/x-msgpack';
-const YAML_TYPE = 'application/x-yaml';
+export const MSGPACK_TYPE = 'application/x-msgpack';
+export const YAML_TYPE = 'application/x-yaml';
 const TEXT_TYPE = 'text/plain';
-const DATA_TYPE = 'application/data';
+export const DATA_TYPE = 'application/data';
 export const PICKLE_TYPE = 'application/x-python-serialize';
 
 /** Maps serializer names to the content types used in messages. */

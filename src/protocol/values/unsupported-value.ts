@@ -8,3 +8,8 @@ export class UnsupportedValueError extends DecodeError {
   // Callers and stored results know it as a DecodeError.
   override readonly name = 'DecodeError';
 }
+
+/** Content that is refused for its size, before any of it is decoded or its signature is checked. A worker fails its task. */
+export class TooLargeError extends DecodeError {
+  override readonly name = 'DecodeError';
+}

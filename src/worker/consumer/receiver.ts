@@ -19,10 +19,9 @@ import { JSON_ONLY, sentences, type Logger } from '../../log.ts';
 import { decompress } from '../../protocol/compression/compression.ts';
 import { bodyBytes, type Envelope } from '../../protocol/envelope.ts';
 import { loadPickledEmbed } from '../../protocol/pickle/read.ts';
-import { scanElements, skipSpace } from '../../protocol/serializers/json-scan.ts';
-import { isAccepted, JSON_TYPE, PICKLE_TYPE } from '../../protocol/serializers/serializers.ts';
+import { DATA_TYPE, isAccepted, PICKLE_TYPE } from '../../protocol/serializers/serializers.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
-import { UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
+import { TooLargeError, UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
 import {
   isProtocol1Body,
   isTaskMessage,
@@ -34,6 +33,7 @@ import {
   type TaskHeaders,
 } from '../../protocol/task-message.ts';
 import { readTaskPayload } from '../../protocol/forwarding.ts';
+import { WITHOUT_ARGUMENTS } from '../../protocol/without-arguments.ts';
 import type { Background } from '../../util/async/background.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { emitRejected } from '../reporting/worker-signals.ts';
@@ -62,7 +62,7 @@ export interface ReceiverOptions {
   /** Handles an unregistered task: leaves it to another worker, or fails it and dead-letters its message. */
   readonly rejectUnknown: (delivery: Delivery, task: TaskIdentity, error: NotRegisteredError) => Promise<void>;
   /** Fails a task whose content this process cannot hold, and dead-letters its message. */
-  readonly failRefused: (delivery: Delivery, task: TaskIdentity, error: UnsupportedValueError) => Promise<void>;
+  readonly failRefused: (delivery: Delivery, task: TaskIdentity, error: DecodeError) => Promise<void>;
   /** Requeues a message for a Python worker. Resolves to false if Python does not consume its queue. */
   readonly leaveToPython: (delivery: Delivery) => Promise<boolean>;
 }
@@ -109,13 +109,13 @@ export class Receiver {
     return liftProtocol1(envelope, body);
   }
 
-  /** Reads only the callbacks, chain and chord. Only in JSON and pickle can the arguments be skipped. */
+  /** Reads only the callbacks, chain and chord. Returns null if they cannot be read, as with a custom serializer. */
   async readWithoutArguments(envelope: Envelope): Promise<TaskBody | null> {
     const { accept, maxBodyBytes: maxBytes } = this.#options;
     const { contentType, headers } = envelope;
     try {
-      if (contentType === JSON_TYPE)
-        return readTaskBody(await readTaskPayload(envelope, { accept, maxBytes, rewrite: withoutArguments }));
+      const rewrite = WITHOUT_ARGUMENTS.get(contentType);
+      if (rewrite !== undefined) return readTaskBody(await readTaskPayload(envelope, { accept, maxBytes, rewrite }));
       if (contentType !== PICKLE_TYPE || !isAccepted(contentType, accept)) return null;
       const [bytes, compression] = [bodyBytes(envelope), textOrNull(headers['compression'])];
       return readTaskBody(loadPickledEmbed(compression ? await decompress(bytes, compression, maxBytes) : bytes));
@@ -213,17 +213,21 @@ export class Receiver {
   /** A task with an unknown type or too much data is still a valid call, whose caller waits for an outcome. */
   async quarantine(delivery: Delivery, error: unknown): Promise<void> {
     try {
+      const isValidCall = error instanceof UnsupportedValueError || error instanceof TooLargeError;
       // A message of protocol 1 has its id inside the unreadable content, so no failure can be stored for it.
-      if (error instanceof UnsupportedValueError && isTaskMessage(delivery.decode())) await this.#fail(delivery, error);
+      if (isValidCall && isTaskMessage(delivery.decode())) await this.#fail(delivery, error);
     } finally {
       if (!delivery.isSettled) await delivery.deadLetter(errorMessage(error));
     }
   }
 
-  #fail(delivery: Delivery, error: UnsupportedValueError): Promise<void> {
+  #fail(delivery: Delivery, error: DecodeError): Promise<void> {
     const envelope = delivery.decode();
-    // A message that is too large to parse has passed no check, and an unsigned one must not fail a task by its id.
-    if (!isAccepted(envelope.contentType, this.#options.accept)) return Promise.resolve();
+    // Content that is too large has passed no check, and must not fail a task by its id if it may be unsigned. A
+    // signed message has the type of raw data, which is always accepted. Only its decoder checks the signature.
+    const { accept } = this.#options;
+    const type = envelope.contentType || DATA_TYPE;
+    if (error instanceof TooLargeError && (type === DATA_TYPE || !accept.has(type))) return Promise.resolve();
     const { id, task, group, groupIndex, parentId } = readHeaders(envelope);
     const readEmbed = async (): Promise<TaskEmbed | null> => (await this.readWithoutArguments(envelope))?.embed ?? null;
     const identity = { id, task, group, groupIndex, parentId, headers: envelope.headers, readEmbed };
@@ -241,10 +245,4 @@ function mayPythonRead(delivery: Delivery, error: unknown): boolean {
 function checkContentType({ contentType }: Envelope, accept: ReadonlySet<string>): void {
   if (isAccepted(contentType, accept)) return;
   throw new ContentDisallowedError(`content type ${JSON.stringify(contentType)} is not in accept_content`);
-}
-
-function withoutArguments(body: Buffer | string): Buffer {
-  const text = Buffer.from(body).toString('latin1');
-  const embed = scanElements(text, skipSpace(text, 0)).elements[2];
-  return Buffer.from(`[[], {}, ${embed === undefined ? 'null' : text.slice(embed.start, embed.end)}]`, 'latin1');
 }

@@ -1,9 +1,10 @@
 /** A worker refuses content that would exhaust its heap before it decodes it, and reads whatever a sender accepts. */
 import { join } from 'node:path';
 import { deflateSync } from 'node:zlib';
-import { beforeAll, expect, jest, test } from '@jest/globals';
+import { beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { Celeriac, chain, JobManager } from '../../../src/index.ts';
+import { withPosition } from '../../../src/broker/holding/position.ts';
+import { Celeriac, chain, chord, JobManager } from '../../../src/index.ts';
 import { encodeEnvelope, type Envelope } from '../../../src/protocol/envelope.ts';
 import { parsableJson } from '../../../src/protocol/serializers/json-limits.ts';
 import { DecodeMemory } from '../../../src/protocol/values/decode-memory.ts';
@@ -105,9 +106,101 @@ test('a task with a pickled class fails its chain', async () => {
   await expect(client.asyncResult('after pickle').get({ timeout: 5 })).rejects.toThrow('the class "__main__.Order"');
 });
 
+releaseTest.each(['yaml', 'msgpack'])('a refused task in %s fails its chain', async (serializer) => {
+  const rows = Array.from({ length: serializer === 'yaml' ? 3e5 : 4e6 }, () => ({}));
+  const first = client.signature('early', { args: [rows], serializer, compression: 'zlib' });
+  const last = await chain(first, client.signature('early', { args: ['a\n- b'] })).applyAsync();
+  await until('a dead letter', async () => (await client.deadLetters.discard('all')).length > 0);
+  expect((await last.meta()).status).toBe('FAILURE');
+});
+
+releaseTest('a message that is too large to parse fails its chain', async () => {
+  const first = client.signature('early', { args: ['x'.repeat(100e6)] });
+  const last = await chain(first, client.signature('early')).applyAsync();
+  const { quarantine } = new BrokerKeys();
+  await until('a dead letter', async () => (await client.broker.command('XLEN', quarantine)) === 1);
+  await client.broker.command('DEL', quarantine);
+  await expect(last.get({ timeout: 5, followParents: false })).rejects.toThrow('can parse at most');
+});
+
+describe('a message over celeriac_max_message_bytes', () => {
+  const OVER = 'over celeriac_max_message_bytes (100000)';
+  const OWN = { timeout: 5, followParents: false };
+  /** Longer than the part of a message that the worker reads. */
+  const LARGE = 'x'.repeat(5e6);
+  let sender: Celeriac;
+  const early = (arg: unknown, options = {}) => sender.signature('early', { args: [arg], ...options });
+  const deadLetter = () => until('a dead letter', async () => (await sender.deadLetters.discard('all')).length > 0);
+
+  beforeAll(async () => {
+    const url = server.freshDb();
+    sender = autoClose(new Celeriac('sender', { brokerUrl: url, resultBackend: url }));
+    const settings = { accept_content: ['json', 'yaml', 'msgpack'], celeriac_max_message_bytes: 100_000 };
+    await startWorker({ broker: url }, { app: APP, args: ['--without-mingle'], settings });
+  });
+
+  test.each([
+    ['json', 200_000],
+    ['json', LARGE.length],
+    ['json', LARGE.length + 1],
+    ['json', LARGE.length + 2],
+    ['yaml', LARGE.length],
+    ['msgpack', LARGE.length],
+  ])('fails its task and chain (%s, %i bytes)', async (serializer, size) => {
+    const last = await chain(early('x'.repeat(size), { serializer }), early(['}]', '"{', '\\', 'é'])).applyAsync();
+    await deadLetter();
+    await expect(last.parent?.get(OWN)).rejects.toThrow(OVER);
+    await expect(last.get(OWN)).rejects.toThrow(OVER);
+  });
+
+  test('fails its chord', async () => {
+    const body = await chord([early('small'), early(LARGE)], sender.signature('early')).applyAsync();
+    await deadLetter();
+    await expect(body.get(OWN)).rejects.toThrow(OVER);
+  });
+
+  test('fails its task if the rest of its chain is the large part', async () => {
+    const last = await chain(early('small'), early(LARGE)).applyAsync();
+    await deadLetter();
+    await expect(last.get({ timeout: 5 })).rejects.toThrow(OVER);
+  });
+
+  test('fails its task if only the decompressed body is too large', async () => {
+    const result = await early(LARGE, { compression: 'zlib' }).applyAsync();
+    await deadLetter();
+    await expect(result.get(OWN)).rejects.toThrow('decompresses to more than 100000 bytes');
+  });
+
+  const text = (id: string, contentType: string | null = 'application/json'): string =>
+    encodeEnvelope({
+      body: 'A'.repeat(200_000),
+      contentType,
+      contentEncoding: 'utf-8',
+      headers: { task: 'early', id },
+      properties: { body_encoding: 'base64', delivery_tag: id },
+    });
+
+  test.each([
+    ['a position', 'FAILURE', (id: string) => withPosition(text(id), 1e15)],
+    ['compact JSON', 'FAILURE', (id: string) => JSON.stringify(JSON.parse(text(id)))],
+    ['a refused content type', 'PENDING', (id: string) => text(id, 'application/x-python-serialize')],
+    ['the content type of signed messages', 'PENDING', (id: string) => text(id, 'application/data')],
+    ['no content type', 'PENDING', (id: string) => text(id, null)],
+    ['a truncated envelope', 'PENDING', (id: string) => text(id).slice(0, -1)],
+    ['an endless body', 'PENDING', (id: string) => text(id).slice(0, 150_000)],
+    ['an invalid header', 'PENDING', (id: string) => text(id).replace('"early"', '[]')],
+  ])('with %s leaves its task %s, and the worker goes on', async (id, status, make) => {
+    await sender.broker.command('LPUSH', 'celery', make(id));
+    await deadLetter();
+    expect(await sender.asyncResult(id).state()).toBe(status);
+    expect(await (await early('next').applyAsync()).get(WAIT)).toBe(4);
+  });
+});
+
 releaseTest.each([
   ['json', 'FAILURE'],
   ['x-other', 'PENDING'],
+  ['data', 'PENDING'],
 ])('a message in %s that is too large to parse leaves its task %s, and is kept whole', async (type, status) => {
   const [id, body] = [`huge ${type}`, 'A'.repeat(130e6)];
   await push({ body, contentType: `application/${type}`, headers: { task: 'early', id } });
