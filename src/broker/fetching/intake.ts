@@ -229,7 +229,8 @@ export class Intake {
         .catch(() => null);
       if (envelope !== null) {
         delivery.replaceMessage('', envelope);
-        return refuse(delivery, new TooLargeError(reason));
+        refuse(delivery, new TooLargeError(reason));
+        return;
       }
     }
     delivery

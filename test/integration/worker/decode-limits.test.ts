@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { deflateSync } from 'node:zlib';
 import { beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { READ_TAIL, TAKE } from '../../../src/broker/fetching/scripts.ts';
 import { withPosition } from '../../../src/broker/holding/position.ts';
 import { Celeriac, chain, chord, JobManager } from '../../../src/index.ts';
 import { encodeEnvelope, type Envelope } from '../../../src/protocol/envelope.ts';
@@ -10,6 +11,7 @@ import { parsableJson } from '../../../src/protocol/serializers/json-limits.ts';
 import { DecodeMemory } from '../../../src/protocol/values/decode-memory.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
+import { calls, Proxy } from '../../support/proxy.ts';
 import { releaseTest } from '../../support/release-run.ts';
 import { until } from '../../support/until.ts';
 
@@ -129,6 +131,7 @@ describe('a message over celeriac_max_message_bytes', () => {
   /** Longer than the part of a message that the worker reads. */
   const LARGE = 'x'.repeat(5e6);
   let sender: Celeriac;
+  let proxy: Proxy;
   const early = (arg: unknown, options = {}) => sender.signature('early', { args: [arg], ...options });
   const deadLetter = () => until('a dead letter', async () => (await sender.deadLetters.discard('all')).length > 0);
 
@@ -136,7 +139,8 @@ describe('a message over celeriac_max_message_bytes', () => {
     const url = server.freshDb();
     sender = autoClose(new Celeriac('sender', { brokerUrl: url, resultBackend: url }));
     const settings = { accept_content: ['json', 'yaml', 'msgpack'], celeriac_max_message_bytes: 100_000 };
-    await startWorker({ broker: url }, { app: APP, args: ['--without-mingle'], settings });
+    proxy = await Proxy.start(url);
+    await startWorker({ broker: proxy.url }, { app: APP, args: ['--without-mingle'], settings });
   });
 
   test.each([
@@ -150,6 +154,17 @@ describe('a message over celeriac_max_message_bytes', () => {
     const last = await chain(early('x'.repeat(size), { serializer }), early(['}]', '"{', '\\', 'é'])).applyAsync();
     await deadLetter();
     await expect(last.parent?.get(OWN)).rejects.toThrow(OVER);
+    await expect(last.get(OWN)).rejects.toThrow(OVER);
+  });
+
+  test.each([
+    ['take', TAKE],
+    ['read-tail', READ_TAIL],
+  ])('fails its chain if the reply of %s is lost', async (_name, script) => {
+    const losing = proxy.lose('reply', (command, reply) => calls(script)(command) && (reply?.length ?? 0) > 50);
+    const last = await chain(early(LARGE), early('small')).applyAsync();
+    await losing;
+    await deadLetter();
     await expect(last.get(OWN)).rejects.toThrow(OVER);
   });
 
