@@ -16,7 +16,7 @@ export interface Waiter {
   readonly own: Carrier;
   /** The job's carrier. */
   readonly carrier: Carrier;
-  /** True if the carrier has sent its retry or replacement, and so will not run again. */
+  /** True if the carrier may have sent its retry or replacement. It then does not show that the job is unfinished. */
   readonly isContinued: boolean;
 }
 

@@ -10,7 +10,7 @@ export interface CopyFacts {
   readonly isNewCall: boolean;
   /** The job has not ended, and its message is in `unacked` or shelved. */
   readonly hasMessage: boolean;
-  /** The carrier has sent its retry or replacement, which may end, and have its result forgotten, before the carrier's ack. */
+  /** The carrier may have sent its retry or replacement, which can end, and have its result forgotten, before the carrier's ack. */
   readonly isContinued: boolean;
   /** A worker that is not known to be dead runs the job after an early ack. */
   readonly runsAcknowledged: boolean;
