@@ -5,7 +5,7 @@
 import { NO_METAS, type StoredMetas } from '../../../../backend/backend.ts';
 import type { RedisPort } from '../../../../redis/base/port.ts';
 import { Outbox } from '../../../../redis/connection/outbox.ts';
-import { copyField, REPLACING_FIELD, writeCopyNote, type CopyNote } from '../format/carrier.ts';
+import { copyField, writeCopyNote, type CopyNote } from '../format/carrier.ts';
 import { JobActions, untilApplied } from './actions.ts';
 import { cancelCalls, openCalls, type Revoke } from './children.ts';
 import { JobIndex } from './job-index.ts';
@@ -96,11 +96,6 @@ export class JobStore {
    */
   setRunFields(id: string, carrier: string, fields: RecordChanges, unlessCancelled = false): Promise<boolean> {
     return SET_RUN_FIELDS.run(this.#outbox, this.keys, id, carrier, writeRecord(fields), unlessCancelled);
-  }
-
-  /** Records that the run of this carrier, which has this tag, is about to send a replacement. */
-  async noteReplacing(id: string, carrier: string, tag: string): Promise<void> {
-    await SET_RUN_FIELDS.run(this.#outbox, this.keys, id, carrier, [REPLACING_FIELD, tag], false);
   }
 
   async noteCopy(id: string, tag: string, note: CopyNote): Promise<void> {

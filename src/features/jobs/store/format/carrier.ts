@@ -63,9 +63,6 @@ export function readCopyNote(text = ''): CopyNote | null {
   return Number(since) > 0 ? { sinceMs: Number(since), isNewCall: kind === 'new' } : null;
 }
 
-/** The field of a job's record that has the tag of the last carrier whose run has begun to send a replacement. */
-export const REPLACING_FIELD = 'replacing';
-
 /** `lost` means that the run's process has died, so its work may be undone. */
 export type EndMark = 'finished' | 'lost';
 
