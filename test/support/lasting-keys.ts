@@ -34,6 +34,7 @@ const LASTING_KEYS = {
   failures: { 'celeriac:failed': 'ttl', 'celeriac:failed-index': 'ttl' },
   revokes: {
     'celeriac:revoked': 'listed',
+    'celeriac:terminates': 'listed',
     'celeriac:revoked-messages': 'bounded',
     'celeriac:revoke-checks': 'bounded',
     'celeriac:revoke-log': 'bounded',

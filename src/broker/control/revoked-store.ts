@@ -1,5 +1,5 @@
 /**
- * Stores revoked task ids and stamps in Redis, for workers that start later or were disconnected during the revoke.
+ * Stores revoked task ids, stamps and terminates in Redis, for workers that start later or were disconnected meanwhile.
  * Celery keeps them only in each worker's memory (celery/worker/state.py, 5.6.3), and loses them when the last worker
  * stops.
  */
@@ -12,7 +12,7 @@ import { textOrNull } from '../../util/values/text-or-null.ts';
 import { sentAtMs } from '../base/delivery-tag.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { Found } from '../places/place.ts';
-import { STORE_REVOKED } from './scripts.ts';
+import { LOAD_TERMINATES, STORE_REVOKED, STORE_TERMINATES } from './scripts.ts';
 
 export interface RevokedStoreOptions {
   readonly redis: RedisPort;
@@ -39,6 +39,16 @@ export type Ages = Iterable<readonly [member: string, ageSeconds: number]>;
 
 type Stamps = readonly (readonly [name: string, values: unknown])[];
 
+/** A terminate of one task id or one stamp, with the address of its command. */
+export interface Terminate {
+  readonly target: string | readonly [name: string, value: unknown];
+  readonly signal: unknown;
+  readonly exchange: string;
+  readonly destination: readonly unknown[] | string | null;
+  readonly pattern: string | null;
+  readonly matcher: string | null;
+}
+
 /** Maximum number of set members per script call, so that a call does not block Redis for long. */
 const CHUNK = 1000;
 
@@ -58,6 +68,26 @@ export class RevokedStore {
   storeStamps(name: string, values: readonly unknown[]): Promise<number> {
     const members = values.map((value) => [jsonText([name, value]), 0] as const);
     return this.#store(this.#options.keys.revokedStamps, members);
+  }
+
+  async storeTerminates(terminates: readonly Terminate[]): Promise<void> {
+    const { redis, keys, expiresSeconds, maxSize } = this.#options;
+    const members = terminates.map((terminate) => jsonText(terminate));
+    for (let at = 0; at < members.length; at += CHUNK)
+      await STORE_TERMINATES.run(redis, keys, expiresSeconds, maxSize, members.slice(at, at + CHUNK));
+  }
+
+  /** Returns the terminates since `sinceMs`, oldest first. Times are on the local clock, which may differ from Redis'. */
+  async terminatesSince(sinceMs: number): Promise<(Terminate & { readonly atMs: number })[]> {
+    const { redis, keys, expiresSeconds } = this.#options;
+    // The command may wait long for its connection, so the age of `sinceMs` is known only afterwards.
+    const rows = await LOAD_TERMINATES.run(redis, keys, expiresSeconds);
+    const nowMs = Date.now();
+    return rows.flatMap(({ member, ageSeconds }) => {
+      const atMs = nowMs - ageSeconds * 1000;
+      const fields = atMs >= sinceMs ? parseMember(member) : null;
+      return isObjectNotArray(fields) ? [{ ...(fields as unknown as Terminate), atMs }] : [];
+    });
   }
 
   /** Whether a task is revoked, by its id or by a stamp. A stamp has a name, and a value or a list of values. */
@@ -142,9 +172,13 @@ function stampMembersOf(stamps: Stamps): string[] {
 
 /** Returns the name and value in a member of `revoked-stamps`. */
 export function parseStamp(member: string): [string, unknown] | null {
+  const stamp = parseMember(member);
+  return Array.isArray(stamp) && typeof stamp[0] === 'string' ? [stamp[0], stamp[1]] : null;
+}
+
+function parseMember(member: string): unknown {
   try {
-    const stamp: unknown = JSON.parse(member);
-    return Array.isArray(stamp) && typeof stamp[0] === 'string' ? [stamp[0], stamp[1]] : null;
+    return JSON.parse(member);
   } catch {
     // Ignore a set member that is not JSON. Another program must have written it.
     return null;

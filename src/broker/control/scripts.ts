@@ -113,6 +113,21 @@ export const STORE_REVOKED = defineScript({
   reply: reply.integer,
 });
 
+export const STORE_TERMINATES = defineScript({
+  file: 'broker/control/lua/store-terminates.lua',
+  call: (keys: BrokerKeys, expiresSeconds: number, maxSize: number, members: readonly string[]) => ({
+    keys: [keys.terminates, keys.expiry],
+    args: [Math.ceil(expiresSeconds), maxSize, ...members],
+  }),
+  reply: reply.ignored,
+});
+
+export const LOAD_TERMINATES = defineScript({
+  file: 'broker/control/lua/load-terminates.lua',
+  call: (keys: BrokerKeys, seconds: number) => ({ keys: [keys.terminates], args: [Math.ceil(seconds)] }),
+  reply: reply.rows({ member: reply.text, ageSeconds: reply.decimal }),
+});
+
 const revokes = reply.rows({ member: reply.text, secondsLeft: reply.decimal });
 
 export const LOAD_REVOKED = defineScript({

@@ -6,7 +6,14 @@
 // oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { checkNames, checkOptions } from '../../canvas/call-checks.ts';
 import { Inspect, type InspectOptions } from './inspect.ts';
-import { Mailbox, type BroadcastOptions, type MailboxPorts, type NodeReply } from './mailbox.ts';
+import {
+  addressOf,
+  checkBroadcast,
+  Mailbox,
+  type BroadcastOptions,
+  type MailboxPorts,
+  type NodeReply,
+} from './mailbox.ts';
 import type { Revoked } from './revoked.ts';
 
 /** Options of `app.control.revoke()`: whether to stop a running task, and which workers to notify. */
@@ -76,7 +83,8 @@ export class CoreControl {
     checkOptions(arguments, 2, USE_DESTINATION);
     checkNames(method, [options], BROADCAST_OPTIONS);
     if (options.pattern === '') throw new TypeError('pattern is empty. Give it a value, or omit it');
-    if (!options.destination?.length && !options.pattern) await this.#ports.revoked.keep(method, args);
+    checkBroadcast(options);
+    await this.#ports.revoked.keep(method, args, addressOf(options), this.#ports.config().controlExchange);
     return this.#mailbox.broadcast(method, args, options);
   }
 

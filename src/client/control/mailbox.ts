@@ -113,14 +113,13 @@ export class Mailbox {
   /**
    * Sends a command. Resolves to the replies in order of arrival, or to an empty array if `reply` is not set.
    *
-   * @throws TypeError if `destination`, `timeout` or `limit` is invalid; BrokerConnectionError if Redis is unreachable.
+   * @throws BrokerConnectionError if Redis is unreachable.
    */
   async broadcast(
     method: string,
     args: Readonly<Record<string, unknown>>,
     options: BroadcastOptions = {},
   ): Promise<NodeReply[]> {
-    check(options);
     if (options.reply !== true) {
       await this.#publish(method, args, options, null);
       return [];
@@ -298,15 +297,12 @@ export class Mailbox {
     const { config, broker } = this.#ports;
     const { controlExchange, taskSerializer } = config();
     const { settings, producer } = broker();
-    const { destination = null, pattern = null, matcher = null, timeout = 1 } = options;
+    const { timeout = 1 } = options;
     const exchange = `${controlExchange}.pidbox`;
     const message = {
       method,
       arguments: args,
-      destination,
-      pattern,
-      // Differs from Celery: kombu drops a pattern without a matcher, so that all workers run the command.
-      matcher: pattern === null ? null : (matcher ?? 'glob'),
+      ...addressOf(options),
       ...(replyTo === null
         ? {}
         : {
@@ -339,7 +335,13 @@ async function ensureConnected(reader: RedisPort): Promise<void> {
   }
 }
 
-function check({ destination, timeout, limit }: BroadcastOptions): void {
+export function addressOf({ destination = null, pattern = null, matcher }: BroadcastOptions) {
+  // Differs from Celery: kombu drops a pattern without a matcher, so that all workers run the command.
+  return { destination, pattern, matcher: pattern === null ? null : (matcher ?? 'glob') };
+}
+
+/** @throws TypeError if `destination`, `timeout` or `limit` is invalid */
+export function checkBroadcast({ destination, timeout, limit }: BroadcastOptions): void {
   const isNames = Array.isArray(destination) && destination.every((name) => typeof name === 'string');
   if (destination !== undefined && destination !== null && !isNames)
     throw new TypeError(`destination must be a list of node names, not ${JSON.stringify(destination)}`);

@@ -44,8 +44,10 @@ export interface PidboxOptions {
   readonly serializer: string;
   readonly maxBodyBytes: number;
   readonly logger: Logger;
-  /** Called after the subscriber reconnects, since commands may have been missed. Must not reject. */
-  readonly onConnected?: () => Promise<void>;
+  /** Called after the subscriber connects, since commands may have been missed. Must not reject. */
+  readonly onConnected?: (isReconnect: boolean) => Promise<void>;
+  /** Called for every command, even if it is addressed to other nodes. */
+  readonly onCommand?: (message: ControlMessage) => void;
   readonly commands: CommandTable;
   /**
    * Ignores unknown commands instead of replying with an error, leaving them to other recipients.
@@ -64,7 +66,7 @@ export interface PidboxOptions {
   readonly remove?: () => Promise<unknown>;
 }
 
-interface ControlMessage {
+export interface ControlMessage {
   readonly method: string;
   /** The keyword arguments. Not yet validated to be an object. */
   readonly args: unknown;
@@ -75,6 +77,8 @@ interface ControlMessage {
   readonly ticket: string | null;
   readonly replyTo: ReplyTo | null;
 }
+
+export type Address = Pick<ControlMessage, 'destination' | 'pattern' | 'matcher'>;
 
 export class Pidbox {
   readonly #options: PidboxOptions;
@@ -91,7 +95,8 @@ export class Pidbox {
     // Subscribe to the exact channel name, whereas kombu uses PSUBSCRIBE. Redis ACLs allow PSUBSCRIBE only if a rule
     // has literally the same pattern, so a user with a broader channel rule would be refused.
     await subscriber.subscribe(channel);
-    subscriber.on('ready', () => void onConnected?.());
+    subscriber.on('ready', () => void onConnected?.(true));
+    void onConnected?.(false);
   }
 
   async stop(): Promise<void> {
@@ -109,11 +114,12 @@ export class Pidbox {
   }
 
   async #handle(payload: Buffer): Promise<void> {
-    const { accept, maxBodyBytes, nodename, logger, clock, onRequest } = this.#options;
+    const { accept, maxBodyBytes, nodename, logger, clock, onRequest, onCommand } = this.#options;
     const envelope = decodeEnvelope(payload.toString());
     clock.adjust(envelope.headers['clock']);
     const message = readControlMessage(await readBody(envelope, { accept, maxBytes: maxBodyBytes }));
     if (message.replyTo !== null) onRequest?.(message.replyTo, envelope.headers['expires']);
+    onCommand?.(message);
     if (!isAddressed(message, nodename)) return;
     logger.debug(`pidbox received method ${message.method}(${pyRepr(message.args)})`);
     const reply = await this.#execute(message);
@@ -192,7 +198,7 @@ function readControlMessage(body: unknown): ControlMessage {
 }
 
 /** True if the message is addressed to this node. Kombu: Node.should_handle, pidbox.py handle_message. */
-function isAddressed({ destination, pattern, matcher }: ControlMessage, nodename: string): boolean {
+export function isAddressed({ destination, pattern, matcher }: Address, nodename: string): boolean {
   if (destination !== null) return destination.includes(nodename);
   if (pattern === null || matcher === null) return true;
   if (matcher === 'glob') return globToRegExp(pattern).test(nodename);

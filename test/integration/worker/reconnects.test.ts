@@ -62,6 +62,12 @@ describe.each(['async', 'prefork'])('in pool %s, after a reconnect of the subscr
     await expectTerminated(id);
   });
 
+  test('a job that was terminated meanwhile is cancelled', async () => {
+    const id = await holdingJob();
+    await whileDeaf(proxy, url, () => shop.app.control.terminate(id));
+    await expectTerminated(id);
+  });
+
   test('a resumed job that was cancelled by its first id is terminated', async () => {
     const id = randomUUID();
     await redis('SET', keys.pause(id), 1);
@@ -87,14 +93,145 @@ describe.each(['async', 'prefork'])('in pool %s, after a reconnect of the subscr
   });
 });
 
-test('a plain task whose terminate was missed finishes, with one warning', async () => {
+describe('a plain task, after a reconnect of the subscriber', () => {
+  let url: string;
+  let proxy: Proxy;
+  let app: ReturnType<typeof openShop>['app'];
+  let output: () => string;
+  beforeAll(async () => {
+    url = server.freshDb();
+    [proxy, { app }] = [await Proxy.start(url), openShop(url)];
+    const worker = await startWorker({ broker: proxy.url }, { args: ['-P', 'prefork', '-c', '1', '-n', 'deaf@test'] });
+    output = () => worker.output();
+  });
+
+  async function send(taskId = randomUUID()) {
+    const gate = closedGate();
+    const signature = app.signature('tasks.gated', { args: [gate.path], taskId }).stamp({ order: taskId });
+    const result = await signature.applyAsync();
+    return { id: taskId, gate, result, begun: () => until('the task to start', () => gate.hasBegun()) };
+  }
+
+  async function expectTerminated({ result }: Awaited<ReturnType<typeof send>>): Promise<void> {
+    await until('the task to end', () => result.ready());
+    await expect(result.get()).rejects.toThrow('terminated');
+  }
+
+  /** The worker warns of a plain revoke once it has applied the terminates. */
+  async function expectSpared({ id, gate, result }: Awaited<ReturnType<typeof send>>, miss: () => Promise<unknown>) {
+    await whileDeaf(proxy, url, () => miss().then(() => result.revoke()));
+    await until('the check', () => output().includes(`[${id}] is revoked, but still runs`));
+    gate.open();
+    await until('the task to finish', async () => (await result.state()) === 'SUCCESS');
+  }
+
+  test.each<[string, (id: string) => Promise<unknown>]>([
+    ['id', (id) => app.control.terminate(['other', id])],
+    ['stamp', (id) => app.control.revokeByStampedHeaders({ order: ['other', id] }, { terminate: true })],
+    ['destination', (id) => app.control.terminate(id, { destination: ['deaf@test'] })],
+    ['pattern', (id) => app.control.broadcast('terminate', { task_id: id, signal: 'TERM' }, { pattern: 'deaf@*' })],
+  ])('is stopped by a missed terminate by %s', async (_kind, terminate) => {
+    const task = await send();
+    await task.begun();
+    await whileDeaf(proxy, url, () => terminate(task.id));
+    await expectTerminated(task);
+  });
+
+  test('gets the signal of the missed terminate', async () => {
+    const task = await send();
+    await task.begun();
+    await whileDeaf(proxy, url, () => app.control.terminate(task.id, { signal: 'SIGKILL' }));
+    await expectTerminated(task);
+    await until('the log line', () => output().includes(`Terminating ${task.id} (9)`));
+  });
+
+  test('is stopped if it was prefetched at the terminate, and has started since', async () => {
+    const first = await send();
+    await first.begun();
+    const task = await send();
+    await until('the prefetch', async () => JSON.stringify(await app.control.inspect().reserved()).includes(task.id));
+    await whileDeaf(proxy, url, async () => {
+      await app.control.terminate(task.id, { destination: ['deaf@test'] });
+      first.gate.open();
+      await task.begun();
+    });
+    await expectTerminated(task);
+  });
+
+  test('is stopped by a terminate that was not stored by its sender, if another worker has heard it', async () => {
+    const python = openShop(url, { celeriac_revoked_store: false }).app;
+    const task = await send();
+    await task.begun();
+    await whileDeaf(proxy, url, async () => {
+      await startWorker({ broker: url }, { args: ['-Q', 'elsewhere', '-n', 'other@test'] });
+      await python.control.terminate(task.id, { destination: ['deaf@test'] });
+      await until('the other worker to store it', async () =>
+        String(await app.broker.command('ZRANGE', 'celeriac:terminates', 0, -1)).includes(task.id),
+      );
+    });
+    await expectTerminated(task);
+  });
+
+  test('goes on if the terminate was for other workers, or was refused', async () => {
+    const task = await send();
+    await task.begun();
+    await expectSpared(task, async () => {
+      await app.control.terminate(task.id, { destination: ['other@test'] });
+      await app.control.terminate(task.id, { pattern: 'other@*' });
+      await app.control.revokeByStampedHeaders({ tenant: task.id }, { terminate: true });
+      await openShop(url, { control_exchange: 'other' }).app.control.terminate(task.id);
+      await expect(app.control.terminate(task.id, { timeout: -1 })).rejects.toThrow(TypeError);
+      await app.broker.command('ZADD', 'celeriac:terminates', Date.now() / 1000, 'no JSON');
+    });
+  });
+
+  test('goes on if it is a later run under a terminated id', async () => {
+    const [id, blocker] = [randomUUID(), await send()];
+    await blocker.begun();
+    let task!: Awaited<ReturnType<typeof send>>;
+    await whileDeaf(proxy, url, async () => {
+      await app.control.terminate(id, { destination: ['deaf@test'] });
+      task = await send(id);
+      blocker.gate.open();
+      await task.begun();
+    });
+    await expectSpared(task, () => Promise.resolve());
+  });
+});
+
+test('a task that a starting worker runs before it has subscribed is stopped by a terminate of that time', async () => {
+  const url = server.freshDb();
+  const [proxy, { app }, gate] = [await Proxy.start(url), openShop(url), closedGate()];
+  const subscribing = proxy.hold('command', (words) => named('SUBSCRIBE')(words) && words.join().includes('pidbox'));
+  const result = await app.sendTask('tasks.gated', { args: [gate.path] });
+  const starting = startWorker({ broker: proxy.url });
+  const held = await subscribing;
+  await until('the task to start', () => gate.hasBegun());
+  await result.revoke({ terminate: true });
+  held.pass();
+  await starting;
+  await expect(result.get({ timeout: 60 })).rejects.toThrow('terminated');
+});
+
+test('stored terminates expire and are capped, like revokes', async () => {
+  const { app } = openShop(server.freshDb(), { worker_revokes_max: 2 });
+  const stored = async () => (await app.broker.command('ZRANGE', 'celeriac:terminates', 0, -1)) as string[];
+  await app.broker.command('ZADD', 'celeriac:terminates', Date.now() / 1000 - 10_802, 'expired');
+  await app.control.terminate('first');
+  expect(await stored()).toEqual([expect.stringContaining('first')]);
+  await app.control.terminate(['second', 'third']);
+  expect(await stored()).toEqual([expect.stringContaining('second'), expect.stringContaining('third')]);
+  expect(await app.broker.command('ZSCORE', 'celeriac:expiry', 'celeriac:terminates')).not.toBeNull();
+});
+
+test('a plain task whose revoke was missed finishes, with one warning', async () => {
   const url = server.freshDb();
   const [proxy, { app }, gate] = [await Proxy.start(url), openShop(url), closedGate()];
   const worker = await startWorker({ broker: proxy.url });
   const warnings = () => worker.output().match(/WARN.*is revoked, but still runs/gu) ?? [];
   const result = await app.sendTask('tasks.gated', { args: [gate.path] });
   await until('the task to start', () => gate.hasBegun());
-  await whileDeaf(proxy, url, () => result.revoke({ terminate: true }));
+  await whileDeaf(proxy, url, () => result.revoke());
   await until('the warning', () => warnings().length > 0);
   await whileDeaf(proxy, url, () => Promise.resolve());
   await until('a reply', async () => (await app.control.ping({ limit: 1 })).length > 0);
