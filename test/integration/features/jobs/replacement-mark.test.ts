@@ -197,18 +197,20 @@ test('a job whose retry is purged fails as lost, also if its old message was rec
   expect((await manager.getJob(ID)).status).toBe('failed');
 });
 
-test('a job sends no replacement if its time limit ends it while it records that send', async () => {
+test('a job sends no replacement and leaves no mark if a terminate ends it while it records that send', async () => {
   const [proxy, ended] = [await Proxy.start(url), deferred<undefined>()];
   const replaces: Handler = (task) => task.replace(later('ship')).finally(() => ended.resolve(undefined));
-  await start(replaces, { timeLimit: 1 }, { resultBackend: proxy.url });
+  await start(replaces, {}, { resultBackend: proxy.url, celeriacTerminateGrace: 0 });
   const recording = proxy.hold('reply', (command) => command.includes('replacing'));
   await send();
   const held = await recording;
-  await until('the time limit', () => log.some((line) => line.includes('Hard time limit')));
+  await client.control.revoke(ID, { terminate: true });
+  await until('the terminate', () => log.some((line) => line.includes('its outcome is ignored')));
   held.pass();
   await ended.promise;
   await drained();
   expect(await client.broker.command('LLEN', 'later')).toBe(0);
+  expect(await client.broker.command('KEYS', '*sent:retry:*')).toEqual([]);
 });
 
 describe('the mark suppresses no', () => {
