@@ -96,14 +96,14 @@ describe.each([
 describe('a replacement that waits beyond the hard time limit', () => {
   /** Returns after the outage. */
   async function replaceInOutage(afterwards: () => unknown) {
-    const outage = Promise.withResolvers<void>();
+    const outage = Promise.withResolvers<undefined>();
     const next = app.task('next', () => 'done');
     const replaces = app.task('replaces', { bind: true, timeLimit: 2 }, (task) =>
       outage.promise.then(() => task.replace(next.s())).finally(afterwards),
     );
     // This starts later with the same limit, so its failure shows that the first one's has passed.
     const hangs = app.task('hangs', { bind: true, timeLimit: 2 }, async ({ signal }) => {
-      await refuse().then(() => outage.resolve());
+      await refuse().then(() => outage.resolve(undefined));
       await once(signal, 'abort');
     });
     await testWorker(app).start();
