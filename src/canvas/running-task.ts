@@ -103,7 +103,10 @@ async function sendReplacement(
   const { runtime, run } = contextPartsOf(context);
   // The run may have reached its hard time limit during the hook `onReplace`.
   refuseLateReplacement(context);
-  if (run !== undefined && (await runtime.mayReplace?.(run)) === false) return new Ignore();
+  if (run !== undefined && (await runtime.mayReplace?.(run)) === false) {
+    if (context.endedBy !== undefined) throw context.endedBy;
+    return new Ignore();
+  }
   continueCanvas(context);
   await trackSend(app, replacement.task, () => replacement.dispatch([], {}, {}));
   return replacedWith(sent);
