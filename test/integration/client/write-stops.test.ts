@@ -7,6 +7,7 @@ import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer } from '../../support/redis.ts';
+import { releaseTest } from '../../support/release-run.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
@@ -121,7 +122,7 @@ describe('a replacement that waits beyond the hard time limit', () => {
     expect(lines.filter((line) => line.includes('exceeded for replaces'))).toEqual([]);
   });
 
-  test('leaves the limit in force for the rest of the handler', async () => {
+  releaseTest('leaves the limit in force for the rest of the handler', async () => {
     const hasTimedOut = () => lines.some((line) => line.includes('exceeded for replaces'));
     await replaceInOutage(() => until('the limit', hasTimedOut));
     await until('the limit', hasTimedOut);
