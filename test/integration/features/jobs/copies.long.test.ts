@@ -1,12 +1,13 @@
 /** A second message with the id and the call of an unfinished job does not run beside it, and no other message is lost. */
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
+import { JobCopies } from '../../../../src/features/jobs/worker/job-copies.ts';
 import { Celeriac, chain, Ignore, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { unwrapEntry } from '../../../../src/protocol/redelivery.ts';
 import { testPort } from '../../../support/channel.ts';
 import { TestCluster } from '../../../support/cluster.ts';
-import { autoClose, useRedis } from '../../../support/fixture.ts';
+import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { snapshot } from '../../../support/lost-writes.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { testRedis } from '../../../support/redis.ts';
@@ -143,6 +144,34 @@ describe('a copy is dropped', () => {
     await dropped();
     await drained();
     expect(did).toEqual(['pay 0']);
+  });
+
+  test.each([
+    ['succeeds', 'with'],
+    ['fails', 'with'],
+    ['succeeds', 'after'],
+    ['fails', 'after'],
+  ])('if the job %s while a copy is being judged that has arrived %s it', async (end, arrival) => {
+    define(async (task) => {
+      await running(task, 0);
+      if (end === 'fails') throw new Error('declined');
+    });
+    const spy = jest.spyOn(JobCopies.prototype, 'judge');
+    onCleanup(() => spy.mockRestore());
+    spy.mockImplementationOnce(async function (this: JobCopies, request, job) {
+      await request.delivery.whenHeld();
+      isOpen = true;
+      await until('the ack of the job', async () => (await app.broker.command('HLEN', 'unacked')) === 1);
+      return this.judge(request, job);
+    });
+    await send();
+    if (arrival === 'with') await send();
+    await startWorker();
+    await until('the run', () => did.length > 0);
+    if (arrival === 'after') await send();
+    await drained();
+    expect(did).toEqual(['run', 'pay 0']);
+    expect(drops()).toBe(1);
   });
 
   test('if it is a repeated publish with the same delivery tag', async () => {
