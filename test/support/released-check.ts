@@ -23,7 +23,7 @@ export const DUMPS = [
   '36df844',
   'aee8393',
   'e0f87f7',
-  '0519725',
+  '81fbb5c',
 ].map((folder, index) => ({ format: index + 1, folder }));
 
 /**
