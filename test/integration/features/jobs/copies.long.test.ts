@@ -151,16 +151,22 @@ describe('a copy is dropped', () => {
     ['fails', 'with'],
     ['succeeds', 'after'],
     ['fails', 'after'],
+    ['succeeds in a retry', 'after'],
+    ['succeeds in a replacement', 'after'],
   ])('if the job %s while a copy is being judged that has arrived %s it', async (end, arrival) => {
-    define(async (task) => {
+    define(async (task, month) => {
+      if (month > 0 || task.request.retries > 0) return;
       await running(task, 0);
       if (end === 'fails') throw new Error('declined');
+      if (end.endsWith('retry')) task.retry({ countdown: 0 });
+      if (end.endsWith('replacement')) await task.replace(app.signature('refund', { args: [1] }));
     });
     const spy = jest.spyOn(JobCopies.prototype, 'judge');
     onCleanup(() => spy.mockRestore());
     spy.mockImplementationOnce(async function (this: JobCopies, request, job) {
       await request.delivery.whenHeld();
       isOpen = true;
+      await hasStatus(end === 'fails' ? 'failed' : 'completed');
       await until('the ack of the job', async () => (await app.broker.command('HLEN', 'unacked')) === 1);
       return this.judge(request, job);
     });
@@ -168,7 +174,10 @@ describe('a copy is dropped', () => {
     if (arrival === 'with') await send();
     await startWorker();
     await until('the run', () => did.length > 0);
-    if (arrival === 'after') await send();
+    // A worker admits jobs in the order of their arrival, so a retry on the same worker would wait for the copy.
+    await startWorker({ queues: app.queues.select({ nodename: 'other@h', include: ['other'] }) });
+    if (arrival === 'after') await send({ queue: 'other' });
+    await until('the verdict', () => drops() > 0 || did.length > 2);
     await drained();
     expect(did).toEqual(['run', 'pay 0']);
     expect(drops()).toBe(1);
