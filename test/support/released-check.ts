@@ -23,7 +23,7 @@ export const DUMPS = [
   '36df844',
   'aee8393',
   'e0f87f7',
-  '81fbb5c',
+  '0dede75',
 ].map((folder, index) => ({ format: index + 1, folder }));
 
 /**
