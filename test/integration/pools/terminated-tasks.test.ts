@@ -48,8 +48,12 @@ async function stopAll(tasks: readonly string[], env: NodeJS.ProcessEnv) {
     const next = app.signature('next').set({ queue: id });
     await chain(app.signature(task, { args: [file] }).set({ taskId: id }), next).applyAsync();
     await until(`the program of ${task}`, () => lines().length > 0);
+    if (task.startsWith('cancel'))
+      await until(`STARTED of ${task}`, async () => (await app.asyncResult(id).state()) === 'STARTED');
     await (task.startsWith('cancel') ? jobs.cancelJob(id) : app.control.revoke(id, { terminate: true }));
-    await until(`the end of ${task}`, () => app.asyncResult(id).ready());
+    // A cancel stores REVOKED at once, so only the log shows that the worker has ended the run.
+    await until(`the end of ${task}`, () => worker.output().includes(`Discarding revoked task: ${task}[${id}]`));
+    await until(`the state of ${task}`, () => app.asyncResult(id).ready());
     return { id, pid: String(lines()[0]), notes: () => lines().slice(1), appNotes: () => linesOf(`${file}.app`) };
   };
   return { ...shop, worker, runs: await Promise.all(tasks.map(stop)) };
@@ -95,6 +99,24 @@ describe.each(
     // A blocked process cannot run the app's handler.
     expect(appNotes()).toEqual(handler !== 'none' && /\.(?:awaits|feeds)$/u.test(task) ? ['handled'] : []);
   });
+});
+
+test('the next worker revokes a cancelled job that a cold stop has requeued after a late STARTED', async () => {
+  const [broker, gate] = [server.freshDb(), closedGate()];
+  const { app, jobs } = openShop(broker);
+  const options = { app: APP, args: ['--without-mingle'], env: { CELERIAC_TERMINATE_GRACE: '3600' } };
+  const worker = await startWorker({ broker }, options);
+  const result = await app.sendTask('gated.job', { args: [gate.path] });
+  const state = () => app.asyncResult(result.id).state();
+  await until('the run', async () => gate.hasBegun() && (await state()) === 'STARTED');
+  await jobs.cancelJob(result.id);
+  await (await app.backend()).store({ taskId: result.id, state: 'STARTED', result: {} });
+  await worker.kill('SIGQUIT');
+  await worker.ended;
+  expect([await state(), await app.broker.command('LLEN', 'celery')]).toEqual(['STARTED', 1]);
+  await startWorker({ broker }, options);
+  await until('REVOKED', async () => (await state()) === 'REVOKED');
+  expect((await jobs.getJob(result.id)).status).toBe('cancelled');
 });
 
 test('a program that ignores TERM is killed, even if the worker shuts down first', async () => {
