@@ -1,6 +1,6 @@
 /**
- * The fetcher notices changes that happen during a Redis call before it waits again. The clock never advances in these
- * tests.
+ * The fetcher notices changes that happen during a Redis call before it waits again. The clock advances only when a
+ * test says so.
  */
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { NO_MEMBER } from '../../../../src/broker/fetching/scripts.ts';
@@ -81,6 +81,17 @@ async function popping(): ReturnType<FetcherRig['next']> {
   (await rig.next('take')).answer(NOTHING_TAKEN);
   return rig.next('BLMOVE');
 }
+
+test.each([0, 1])('no fetch follows an idle wait whose timer fires %d ms before the next poll', async (earlyMs) => {
+  await popping();
+  // The first wait is shorter, because the connection was not open yet.
+  jest.advanceTimersToNextTimer();
+  await expect(rig.next('take')).rejects.toThrow('the fetcher waits');
+  jest.setSystemTime(Date.now() - earlyMs);
+  jest.advanceTimersToNextTimer();
+  (await rig.next('take-due')).answer(NOTHING_DUE);
+  await expect(rig.next('take')).rejects.toThrow('the fetcher waits');
+});
 
 test.each([false, true])(
   'a message from a blocking pop is delivered immediately, and a fetch follows if more are queued: %s',
