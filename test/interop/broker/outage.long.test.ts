@@ -24,7 +24,13 @@ const BREAKS = 3;
  */
 const KOMBU_CRASH = `Unrecoverable error: AttributeError("'NoneType' object has no attribute 'hostname'")`;
 const settings = {
-  broker_transport_options: { visibility_timeout: 5, unacked_restore_interval: 1, unacked_restore_throttle: 1 },
+  broker_transport_options: {
+    visibility_timeout: 5,
+    unacked_restore_interval: 1,
+    unacked_restore_throttle: 1,
+    // A worker that loses its connection during a sweep can leave the mutex locked, and nobody sweeps until it expires.
+    unacked_mutex_expire: 5,
+  },
 };
 
 let folder: string;
