@@ -182,6 +182,8 @@ test("malformed messages held by a dead worker do not break a Python worker's re
   await own.command('HSET', 'unacked', 'old', `[${message('swept')}, "", "celery"]`);
   await own.command('ZADD', 'unacked_index', 1, 'old');
   await until('the visibility timeout has passed', () => Date.now() > takenAt + 1000);
+  // The killed worker may have been in its first sweep, whose mutex would last five minutes.
+  await own.command('DEL', 'unacked_mutex');
   const settings = { broker_transport_options: { visibility_timeout: 1 } };
   const python = await startPythonWorker({ broker }, { settings });
   expect(await answerOf(own, 'swept')).toEqual({ status: 'SUCCESS', result: '4' });

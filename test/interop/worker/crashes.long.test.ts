@@ -134,6 +134,8 @@ test('a Python worker recovers all tasks of the last celeriac worker after the v
     const [now] = (await redis.command('TIME')) as [string, string];
     return (await redis.command('ZCOUNT', 'unacked_index', Number(now) - 1, '+inf')) === 0;
   });
+  // The killed worker may have been in its first sweep, whose mutex would last five minutes.
+  await redis.command('DEL', 'unacked_mutex');
   const pythonWorker = await startPythonWorker(
     { broker: url },
     { settings: { broker_transport_options: { visibility_timeout: 1 } }, args: ['-P', 'threads', '-c', '10'] },
