@@ -9,8 +9,15 @@ import { isInHook, isLate } from './write-guard.ts';
 const ASKED = Symbol.for('celeriac.askedReplacements');
 const SENDING = Symbol.for('celeriac.replacementSend');
 
+interface Send {
+  readonly ended: Promise<unknown>;
+  /** How many publish signals are waiting for their receivers. */
+  signals: number;
+  onSignal?: () => void;
+}
+
 interface Run {
-  [SENDING]?: Promise<unknown> | undefined;
+  [SENDING]?: Send | undefined;
   readonly logger: TaskLogger;
   [ASKED]?: { readonly replacing: Promise<never>; readonly shown: { readonly isAwaited: boolean } }[];
 }
@@ -56,12 +63,36 @@ export function replacementEnd(run: Run, thrown?: unknown): Promise<unknown> | u
 
 /** Records the send of a replacement until it has ended. */
 export function noteReplacementSend<Result>(run: Run, sending: Promise<Result>): Promise<Result> {
-  run[SENDING] = sending;
+  run[SENDING] = { ended: sending, signals: 0 };
   return sending.finally(() => {
-    if (run[SENDING] === sending) run[SENDING] = undefined;
+    if (run[SENDING]?.ended === sending) run[SENDING] = undefined;
   });
 }
 
+/**
+ * Returns a promise while the send of a replacement waits for Redis, which settles when that wait ends. A signal's receiver
+ * is user code that may never return, so the wait for one does not count.
+ */
 export function replacementSendOf(run: Run): Promise<unknown> | undefined {
-  return run[SENDING];
+  const send = run[SENDING];
+  if (send === undefined || send.signals > 0) return undefined;
+  return Promise.race([send.ended, new Promise<void>((resolve) => (send.onSignal = resolve))]);
+}
+
+/**
+ * Emits a signal for a message that `run` sends.
+ *
+ * @throws IllegalStateError if the run is replacing itself, and has reached its hard time limit during the receivers
+ */
+export async function emitForSend<Result>(
+  run: (Run & { readonly name: string }) | undefined,
+  emit: () => Promise<Result>,
+): Promise<Result> {
+  const send = run?.[SENDING];
+  if (run === undefined || send === undefined) return emit();
+  send.signals += 1;
+  send.onSignal?.();
+  const result = await emit().finally(() => (send.signals -= 1));
+  refuseLateReplacement(run);
+  return result;
 }

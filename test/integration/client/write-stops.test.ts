@@ -1,7 +1,7 @@
 /** While Redis refuses all writes, only the sends of a worker's tasks wait. */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { once } from 'node:events';
-import { Celeriac, JobManager } from '../../../src/index.ts';
+import { Celeriac, JobManager, signals } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup } from '../../support/fixture.ts';
@@ -120,6 +120,16 @@ describe('a replacement that waits beyond the hard time limit', () => {
     expect(await result.get()).toBe('done');
     expect(await redis.command('LLEN', 'errbacks')).toBe(0);
     expect(lines.filter((line) => line.includes('exceeded for replaces'))).toEqual([]);
+  });
+
+  releaseTest('leaves the limit in force for a receiver that follows the wait', async () => {
+    const hasTimedOut = () => lines.some((line) => line.includes('exceeded for replaces'));
+    const receiver = ({ sender }: { sender: unknown }) => sender === 'next' && until('the limit', hasTimedOut);
+    signals.afterTaskPublish.connect(receiver);
+    onCleanup(() => signals.afterTaskPublish.disconnect(receiver));
+    await replaceInOutage(() => undefined);
+    await until('the limit', hasTimedOut, 30_000);
+    expect(lines.filter((line) => line.includes('exceeded for replaces'))).toHaveLength(1);
   });
 
   releaseTest('leaves the limit in force for the rest of the handler', async () => {

@@ -30,3 +30,20 @@ describe.each([
     expect(await app.broker.command('LLEN', late.id)).toBe(0);
   });
 });
+
+test.each([
+  ['beforeTaskPublish', 0],
+  ['afterTaskPublish', 1],
+])('in pool async, a replacement does not keep its slot by waiting for a receiver of %s', async (signal, sent) => {
+  const [broker, folder] = [server.freshDb(), tempFolder()];
+  const [gate, openGate] = [join(folder, 'late'), join(folder, 'open')];
+  const { app } = openShop(broker);
+  await startWorker({ broker }, { app: APP, args: ['-c', '1', '--without-mingle'] });
+  const late = await app.sendTask(`late.${signal}`, { args: [gate] });
+  await expect(late.get({ timeout: 30 })).rejects.toThrow('TimeLimitExceeded');
+  writeFileSync(openGate, '');
+  expect(await (await app.sendTask('gated', { args: [openGate] })).get()).toBeNull();
+  writeFileSync(gate, '');
+  await until('the end of the call', () => existsSync(`${gate}.ended`));
+  expect(await app.broker.command('LLEN', late.id)).toBe(sent);
+});
