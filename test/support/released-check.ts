@@ -23,7 +23,7 @@ export const DUMPS = [
   '36df844',
   'aee8393',
   'e0f87f7',
-  'd8af9f1',
+  'd6fb787',
 ].map((folder, index) => ({ format: index + 1, folder }));
 
 /**
