@@ -17,12 +17,7 @@ export class ConfiguredTasks {
 
   /** Returns the task definition with `task_annotations` applied. */
   annotate(definition: TaskDefinition): TaskDefinition {
-    let found = this.#annotated.get(definition);
-    if (found === undefined) {
-      found = annotated(definition, this.#config().taskAnnotations);
-      this.#annotated.set(definition, found);
-    }
-    return found;
+    return this.#annotated.getOrInsertComputed(definition, () => annotated(definition, this.#config().taskAnnotations));
   }
 
   /** Returns the default send options from a task's options and annotations. */

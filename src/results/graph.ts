@@ -21,8 +21,7 @@ export async function resultGraph(root: ResultBase, intermediate = false): Promi
   const trees = new Map<string, { readonly label: string; readonly children: TreeNode[] }>();
   for await (const [parent, result] of dependencies(root, intermediate)) {
     const label = `${result.id} ${result instanceof AsyncResult ? await result.state() : 'group'}`;
-    const tree = trees.get(result.id) ?? { label, children: [] };
-    trees.set(result.id, tree);
+    const tree = trees.getOrInsertComputed(result.id, () => ({ label, children: [] }));
     graph.addNode(result.id, { label, isLeaf: ((await result.children()) ?? []).length === 0 });
     if (parent === null) continue;
     graph.addEdge({ from: parent.id, to: result.id });

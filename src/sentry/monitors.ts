@@ -54,8 +54,9 @@ export class Monitors {
     if (schedule === undefined) return send({});
     const { timezone } = entry.schedule;
     const config = { schedule, timezone: typeof timezone === 'string' ? timezone : entry.timezone };
-    const id = this.#unsent.get(name) ?? this.#sdk.captureCheckIn({ monitorSlug: name, status: 'in_progress' }, config);
-    this.#unsent.set(name, id);
+    const id = this.#unsent.getOrInsertComputed(name, () =>
+      this.#sdk.captureCheckIn({ monitorSlug: name, status: 'in_progress' }, config),
+    );
     const sent = await send({ [SLUG]: name, [CONFIG]: config, [CHECK_IN]: id, [STARTED]: String(Date.now() / 1000) });
     this.#unsent.delete(name);
     return sent;

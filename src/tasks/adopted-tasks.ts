@@ -38,8 +38,6 @@ export class AdoptedTasks {
   }
 
   #queuesOf(task: string): Set<string> {
-    const queues = this.#queuesByTask.get(task) ?? new Set<string>();
-    this.#queuesByTask.set(task, queues);
-    return queues;
+    return this.#queuesByTask.getOrInsertComputed(task, () => new Set<string>());
   }
 }

@@ -28,12 +28,10 @@ export function pythonTasks(
   setting: Readonly<Record<string, unknown>>,
   table: OptionTable,
 ): ReadonlyMap<string, PythonTask> {
-  let tasks = cache.get(setting);
-  if (tasks === undefined) {
-    tasks = new Map(Object.entries(setting).map(([name, options]) => [name, readTask(name, options, table)]));
-    cache.set(setting, tasks);
-  }
-  return tasks;
+  return cache.getOrInsertComputed(
+    setting,
+    () => new Map(Object.entries(setting).map(([name, options]) => [name, readTask(name, options, table)])),
+  );
 }
 
 function readTask(name: string, given: unknown, table: OptionTable): PythonTask {

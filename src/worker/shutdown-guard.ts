@@ -8,7 +8,6 @@
  */
 import type { RedisPort } from '../redis/base/port.ts';
 import { reconnectNow, suspectAll } from '../redis/connection/open-links.ts';
-import { deferred, type Deferred } from '../util/async/deferred.ts';
 import { setInterval } from '../util/async/timers.ts';
 
 const CHECK_INTERVAL_MS = 100;
@@ -26,7 +25,7 @@ export class ShutdownGuard {
   #outage: { readonly since: number; reconnectedAt: number } | null = null;
   #isUnreachable = false;
   /** Resolves when Redis counts as unreachable. It is replaced if Redis returns while running tasks finish. */
-  #unreachable: Deferred<void> = deferred();
+  #unreachable: PromiseWithResolvers<void> = Promise.withResolvers();
   #pendingOperations = 0;
   #hasFailed = false;
   #pingedAt = -Infinity;
@@ -66,7 +65,7 @@ export class ShutdownGuard {
   #check(): void {
     const now = performance.now();
     if (this.#redis.isReady && !this.#isPingPending) {
-      if (this.#isUnreachable) this.#unreachable = deferred();
+      if (this.#isUnreachable) this.#unreachable = Promise.withResolvers();
       this.#isUnreachable = false;
       this.#outage = null;
       if (now - this.#pingedAt >= PING_INTERVAL_MS) void this.#ping(now);

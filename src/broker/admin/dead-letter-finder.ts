@@ -57,9 +57,7 @@ export class DeadLetterFinder<Entry extends Letter> {
   }
 
   #idsOf(taskId: string | null): string[] {
-    const ids = this.#seen.get(taskId) ?? [];
-    this.#seen.set(taskId, ids);
-    return ids;
+    return this.#seen.getOrInsertComputed(taskId, () => []);
   }
 
   async #entry(id: string): Promise<Entry | null> {

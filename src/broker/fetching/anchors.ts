@@ -119,8 +119,7 @@ export class Anchors {
   record(list: string, queue: string, report: ScanReport | undefined, now = performance.now()): void {
     if (report === undefined) return void this.#lists.delete(list);
     if (report.audited === false) return void this.#lists.set(list, unscanned(queue));
-    const state = this.#lists.get(list) ?? unscanned(queue);
-    this.#lists.set(list, state);
+    const state = this.#lists.getOrInsertComputed(list, () => unscanned(queue));
     if (this.#outdated.has(queue)) return;
     if (report.isComplete === undefined && report.length === state.completeLength) return;
     const { length, isComplete, largest = 0, audited = state.auditDepth } = report;

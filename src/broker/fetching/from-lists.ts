@@ -2,7 +2,6 @@
  * Takes chunks of messages from the queues' lists with the TAKE script. Also takes the messages from blocking pops
  * that could not use the fast path (arrivals.ts).
  */
-import { deferred } from '../../util/async/deferred.ts';
 import type { SourceLists, Sources } from '../base/sources.ts';
 import type { WaitListSource } from '../base/waiting.ts';
 import type { Unacked } from '../holding/unacked.ts';
@@ -128,7 +127,7 @@ export class FromLists {
     // A second chunk would not know that it is behind a message that the first has skipped in an inbox.
     const maySkipInInbox = inboxes.length > 0 && this.#options.skippedTasks.text !== '';
     const plan = new ChunkPlan(fetch.demand, maySplit && !maySkipInInbox);
-    const done = deferred<undefined>();
+    const done = Promise.withResolvers<undefined>();
     this.#delivered = done.promise;
     let count = 0;
     try {

@@ -17,7 +17,6 @@ import {
 } from '../../protocol/validate-envelope.ts';
 import { TooLargeError, UnsupportedValueError } from '../../protocol/values/unsupported-value.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { deferred } from '../../util/async/deferred.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { repeatable } from '../base/once.ts';
 import type { RevokeFeed } from '../control/revoke-feed.ts';
@@ -192,7 +191,7 @@ export class Intake {
    * them. This order saves the update for messages that the worker acknowledges or delays immediately.
    */
   #deliverAndReveal(unacked: Unacked, deliveries: Delivery[]): void {
-    const sent = deferred<true>();
+    const sent = Promise.withResolvers<true>();
     for (const delivery of deliveries) delivery.revealing = sent.promise;
     this.#deliver(deliveries);
     const kept = deliveries.filter(({ isSettled }) => !isSettled);

@@ -76,8 +76,7 @@ export class SkippedTasks {
 
   /** Makes fetches leave this task's messages in the queue, and those that are marked as needing it (holding/needs.ts). */
   add(queue: string, task: string): void {
-    const names = this.#queues.get(queue) ?? { seenAt: 0, tasks: new Set<string>() };
-    this.#queues.set(queue, names);
+    const names = this.#queues.getOrInsertComputed(queue, () => ({ seenAt: 0, tasks: new Set<string>() }));
     names.seenAt = Date.now();
     if (names.tasks.has(task)) return;
     if (names.tasks.size >= MAX_NAMES) names.tasks.delete(names.tasks.values().next().value as string);

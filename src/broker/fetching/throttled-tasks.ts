@@ -73,15 +73,14 @@ export class ThrottledTasks {
   throttle(delivery: Delivery, task: string, wanted: () => number): Promise<void> | undefined {
     const { skippedTasks, isBroadcast, whenDelivered, wake } = this.#options;
     if (isBroadcast(delivery) || !hasVisibleTaskName(delivery.raw, task)) return undefined;
-    const refill = this.#refills.get(task) ?? {
+    const refill = this.#refills.getOrInsertComputed(task, () => ({
       task,
       text: onlyTask(task),
       anchors: this.#anchors.get(task) ?? new Anchors(),
       wanted,
       requeuing: 0,
       pausedUntil: 0,
-    };
-    this.#refills.set(task, refill);
+    }));
     this.#anchors.set(task, refill.anchors);
     skippedTasks.throttle(task);
     refill.requeuing += 1;

@@ -7,7 +7,6 @@
  *   - Otherwise the claim moves it into `unacked`. Any later operation on the message waits for the claim's reply.
  */
 import type { Crashes } from '../../protocol/crashes.ts';
-import { deferred } from '../../util/async/deferred.ts';
 import type { FailedMessage, Holder, Suspension } from '../base/holder.ts';
 import type { Unacked } from './unacked.ts';
 
@@ -22,8 +21,8 @@ export class Claim implements Holder {
   recordName = '';
   hasReply = false;
   readonly #unacked: Unacked;
-  readonly #sent = deferred<true>();
-  readonly #reply = deferred<boolean>();
+  readonly #sent = Promise.withResolvers<true>();
+  readonly #reply = Promise.withResolvers<boolean>();
   #isSent = false;
 
   constructor(unacked: Unacked, tag: string) {

@@ -65,8 +65,7 @@ export class Leases {
    * @param leaseSeconds - this process's setting. It is also assumed for processes that have not recorded theirs.
    */
   static of(redis: RedisPort, leaseSeconds?: number): Leases {
-    const leases = byConnection.get(redis) ?? new Leases(redis);
-    byConnection.set(redis, leases);
+    const leases = byConnection.getOrInsertComputed(redis, () => new Leases(redis));
     if (leaseSeconds !== undefined) leases.#leaseSeconds = leaseSeconds;
     return leases;
   }

@@ -20,7 +20,6 @@ import { encodeControlRequest } from '../../protocol/control-request.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
 import { openRedis } from '../../redis/connection/connection.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { deferred } from '../../util/async/deferred.ts';
 import { LamportClock } from '../../util/values/lamport-clock.ts';
 import { pause } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -145,7 +144,7 @@ export class Mailbox {
     options: BroadcastOptions,
   ): Promise<NodeReply[]> {
     const ticket = randomUUID();
-    const done = deferred<undefined>();
+    const done = Promise.withResolvers<undefined>();
     const { mailboxes, destination } = options;
     const limit = options.limit ?? (destination?.length || Infinity);
     const call: Call = {

@@ -75,8 +75,7 @@ export function groupFailures(failed: readonly TaskRecord[], matches: (task: Tas
   const groups = new Map<string, { firstAtMs: number; tasks: TaskRecord[] }>();
   for (const task of failed) {
     const id = groupIdOf(task);
-    const group = groups.get(id) ?? { firstAtMs: Infinity, tasks: [] };
-    groups.set(id, group);
+    const group = groups.getOrInsertComputed(id, () => ({ firstAtMs: Infinity, tasks: [] }));
     group.firstAtMs = Math.min(group.firstAtMs, task.atMs);
     if (matches(task)) group.tasks.push(task);
   }

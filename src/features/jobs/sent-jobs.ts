@@ -39,8 +39,7 @@ export function sentJobRegistrar(app: FeatureApp): (envelope: Envelope) => Promi
 
   const openStore = async (): Promise<JobStore> => {
     const redis = jobsRedis(await app.backend());
-    const opening = stores.get(redis) ?? requireJobStore(app);
-    stores.set(redis, opening);
+    const opening = stores.getOrInsertComputed(redis, () => requireJobStore(app));
     opening.catch(() => stores.delete(redis));
     return opening;
   };

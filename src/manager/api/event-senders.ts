@@ -143,8 +143,11 @@ export class EventSenders {
   }
 
   #of(node: string): Observation {
-    const observation = this.#byNode.get(node) ?? { count: null, heardAt: null, silentSince: null };
-    this.#byNode.set(node, observation);
+    const observation = this.#byNode.getOrInsertComputed(node, () => ({
+      count: null,
+      heardAt: null,
+      silentSince: null,
+    }));
     // Killed workers send no `worker-offline`, and in a container each restart may have a new name.
     if (this.#byNode.size > MAX_WORKERS) this.#byNode.delete(this.#byNode.keys().next().value as string);
     return observation;

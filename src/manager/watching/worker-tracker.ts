@@ -143,8 +143,7 @@ export class WorkerTracker {
   }
 
   #compareClocks(process: WorkerProcess, event: ReceivedEvent): void {
-    const offset = this.#clocks.get(process) ?? new ClockOffset();
-    this.#clocks.set(process, offset);
+    const offset = this.#clocks.getOrInsertComputed(process, () => new ClockOffset());
     offset.record(event);
     if (offset.ms !== null) process.clockOffsetMs = offset.ms === 0 ? undefined : offset.ms;
   }

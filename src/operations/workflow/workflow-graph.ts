@@ -50,9 +50,12 @@ export class WorkflowGraph {
   }
 
   group(id: string): Group {
-    const group = this.groups.get(id) ?? { bodyIds: new Set(), beforeBody: new Set(), size: null, counted: new Set() };
-    this.groups.set(id, group);
-    return group;
+    return this.groups.getOrInsertComputed(id, () => ({
+      bodyIds: new Set(),
+      beforeBody: new Set(),
+      size: null,
+      counted: new Set(),
+    }));
   }
 
   partsOf(groupId: string): Node[] {
@@ -96,8 +99,7 @@ export class WorkflowGraph {
     for (const node of this.nodes.values()) {
       const group = this.groups.get(node.groupId ?? '');
       if (group === undefined || group.counted.has(node.id) || group.beforeBody.has(node.id)) continue;
-      const parents = parentsByGroup.get(group) ?? this.#parentsOfParts(group);
-      parentsByGroup.set(group, parents);
+      const parents = parentsByGroup.getOrInsertComputed(group, () => this.#parentsOfParts(group));
       const head = this.#bodyHeadOf(node, group, parents);
       if (head === undefined) continue;
       group.bodyIds.add(head.id);

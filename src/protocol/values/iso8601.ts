@@ -182,11 +182,10 @@ export function zoneOffsetSeconds(timeZone: string, epochMs: number): number {
   // Cache the formatter under the lowercase zone name. `Intl` ignores case and the name can come from a message, so a
   // sender could otherwise grow the cache without bound by varying the case.
   const key = timeZone.toLowerCase();
-  let zone = zones.get(key);
-  if (zone === undefined) {
-    zone = { format: new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' }), offsets: new Map() };
-    zones.set(key, zone);
-  }
+  const zone = zones.getOrInsertComputed(key, () => ({
+    format: new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' }),
+    offsets: new Map(),
+  }));
   const { format, offsets } = zone;
   const second = Math.floor(epochMs / 1000);
   let offset = offsets.get(second);

@@ -36,12 +36,7 @@ const MAX_TRANSACTION_ATTEMPTS = 4;
 const digests = new WeakMap<Script, string>();
 
 function digestOf(script: Script): string {
-  let digest = digests.get(script);
-  if (digest === undefined) {
-    digest = createHash('sha1').update(script.lua).digest('hex');
-    digests.set(script, digest);
-  }
-  return digest;
+  return digests.getOrInsertComputed(script, () => createHash('sha1').update(script.lua).digest('hex'));
 }
 
 const guardedScripts = new WeakMap<Script, Script>();

@@ -18,12 +18,11 @@ const forcedScripts = new WeakMap<Script, Script>();
 
 /** Returns the variant of a script that a full server accepts. It must be called with at least one key. */
 export function forced(script: Script): Script {
-  const known = forcedScripts.get(script) ?? {
+  const known = forcedScripts.getOrInsertComputed(script, () => ({
     name: script.name,
     maxDelayMs: script.maxDelayMs,
     lua: readLua('redis/lua/force-script.lua') + script.lua,
-  };
-  forcedScripts.set(script, known);
+  }));
   return known;
 }
 

@@ -3,8 +3,6 @@ export class SingleFlight<T> {
   readonly #calls = new Map<string, Promise<T>>();
 
   run(key: string, load: () => Promise<T>): Promise<T> {
-    const call = this.#calls.get(key) ?? load().finally(() => this.#calls.delete(key));
-    this.#calls.set(key, call);
-    return call;
+    return this.#calls.getOrInsertComputed(key, () => load().finally(() => this.#calls.delete(key)));
   }
 }

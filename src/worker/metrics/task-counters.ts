@@ -97,12 +97,7 @@ export class TaskCounters implements TaskObserver {
   }
 
   #statsOf(taskName: string): TaskStats {
-    let stats = this.tasks.get(taskName);
-    if (stats === undefined) {
-      stats = new TaskStats();
-      this.tasks.set(taskName, stats);
-    }
-    return stats;
+    return this.tasks.getOrInsertComputed(taskName, () => new TaskStats());
   }
 }
 

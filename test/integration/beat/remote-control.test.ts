@@ -3,7 +3,6 @@ import { beforeEach, expect, test } from '@jest/globals';
 import type { Scheduler } from '../../../src/beat/scheduler.ts';
 import { Beat } from '../../../src/beat/service.ts';
 import { Celeriac } from '../../../src/app/app.ts';
-import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { named, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -15,7 +14,7 @@ let asker: Celeriac;
 let beat: Beat;
 let app: Celeriac;
 /** The scheduler's current tick. It finishes when the test resolves it. */
-let look: Deferred<number> | undefined;
+let look: PromiseWithResolvers<number> | undefined;
 
 const scheduler: Scheduler = {
   displayName: 'test',
@@ -23,7 +22,7 @@ const scheduler: Scheduler = {
   maxIntervalSeconds: 300,
   open: () => Promise.resolve(),
   tick: () => {
-    look = deferred<number>();
+    look = Promise.withResolvers<number>();
     return look.promise;
   },
   close: () => Promise.resolve(),

@@ -5,7 +5,6 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { admissionKeys } from '../../../src/features/admission/keys.ts';
 import { Celeriac, JobManager, type AsyncResult, type TaskOptions } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { snapshot } from '../../support/lost-writes.ts';
@@ -33,7 +32,7 @@ let proxy: Proxy;
 let client: Celeriac;
 let runs: string[];
 /** A run whose note begins with "slow" ends when this resolves. */
-let gate = deferred<undefined>();
+let gate = Promise.withResolvers<undefined>();
 
 function appOf(url: string): Celeriac {
   const app = autoClose(
@@ -58,7 +57,7 @@ function appOf(url: string): Celeriac {
 
 beforeEach(async () => {
   const url = server.freshDb();
-  [runs, gate] = [[], deferred()];
+  [runs, gate] = [[], Promise.withResolvers()];
   redis = testPort(url);
   proxy = await Proxy.start(url);
   client = appOf(url);

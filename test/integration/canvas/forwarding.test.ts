@@ -9,7 +9,6 @@ import type { Settings } from '../../../src/config/config.ts';
 import { bodyBytes, decodeEnvelope } from '../../../src/protocol/envelope.ts';
 import { dumps, EncodedJson } from '../../../src/protocol/serializers/json.ts';
 import { GroupResult } from '../../../src/results/group-result.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { sleep } from '../../../src/util/async/sleep.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -162,7 +161,7 @@ test('a rerun with a changed keyword keeps the other arguments and the later tas
 });
 
 test('a job that is paused and resumed keeps its later tasks', async () => {
-  const started = deferred<undefined>();
+  const started = Promise.withResolvers<undefined>();
   app.task('job', { job: true, bind: true }, async (task) => {
     started.resolve(undefined);
     // The resumed job has another id.

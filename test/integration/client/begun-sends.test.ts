@@ -3,7 +3,6 @@ import { describe, expect, test } from '@jest/globals';
 import { setImmediate } from 'node:timers/promises';
 import { Celeriac, chain, chord, group, signals } from '../../../src/index.ts';
 import { runTask } from '../../../src/testing/index.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { openShop, resultOf } from '../../support/shop.ts';
 import { until } from '../../support/until.ts';
@@ -149,7 +148,7 @@ test('a cold stop does not wait for the send of a task that it has requeued', as
   const url = server.freshDb();
   const { app, save, lines } = open(url);
   await app.task('order', { acksLate: true }, () => save.delay([])).delay();
-  const begun = deferred<undefined>();
+  const begun = Promise.withResolvers<undefined>();
   beforePublish(() => (begun.resolve(undefined), new Promise(() => undefined)));
   const worker = testWorker(app);
   await worker.start();

@@ -2,7 +2,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, chain, chord, group } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose } from '../../support/fixture.ts';
 import { Proxy } from '../../support/proxy.ts';
@@ -37,7 +36,7 @@ const outcomesOf = async (sends: Promise<unknown>[]): Promise<string[]> =>
 const REFUSED = expect.stringContaining('OOM');
 
 test("the program's sends are refused, while those that a task makes at the same moment pass", async () => {
-  const [started, gate] = [deferred<undefined>(), deferred<undefined>()];
+  const [started, gate] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
   const task = app.task('sends', async () => {
     started.resolve(undefined);
     await gate.promise;

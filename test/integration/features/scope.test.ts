@@ -17,7 +17,6 @@ import {
 } from '../../../src/index.ts';
 import { publishEntry } from '../../../src/beat/send.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi } from '../../support/job-api.ts';
 import { until } from '../../support/until.ts';
@@ -255,7 +254,7 @@ test.each([
   ['with tenants, gives no run the tenant of another', ['Tenant'], ['a', 'IllegalStateError']],
 ])('a callback that the first run has stored in a field, %s', async (_behavior, celeriacScopeHeaders, expected) => {
   const { app, start } = await shop({ celeriacScopeHeaders });
-  const [stored, called] = [deferred<null>(), deferred<null>()];
+  const [stored, called] = [Promise.withResolvers<null>(), Promise.withResolvers<null>()];
   class Lazy extends TaskHandler {
     client: { tenant: () => unknown } | undefined;
     async run(isFirst: boolean): Promise<unknown> {
@@ -309,7 +308,7 @@ test('behind a shared queue, the methods of a task send and call in its own scop
 
 test('a worker reads the scope of a unique call whose sender has acquired no key', async () => {
   const { url, app, runs, note, as, start } = await shop();
-  const gate = deferred<null>();
+  const gate = Promise.withResolvers<null>();
   const unique = app.task('unique', { unique: { by: 'id' } }, (id: number) => (note(String(id)), gate.promise));
   await as('a', () => unique.delay(7));
   await start();
@@ -329,7 +328,7 @@ test('debounce refuses a scope that a signal sets after the key was chosen', asy
 
 test('a limit by a header is a quota for each tenant, and a limit without by is shared', async () => {
   const { app, runs, note, as, start } = await shop();
-  const gate = deferred<null>();
+  const gate = Promise.withResolvers<null>();
   const hold = () => (note(currentTask().name), gate.promise);
   const own = app.task('own', { limits: { concurrency: 1, by: 'header:Tenant', onBadKey: 'fail' } }, hold);
   const shared = app.task('shared', { limits: { concurrency: 1 } }, hold);
@@ -344,7 +343,7 @@ test('a limit by a header is a quota for each tenant, and a limit without by is 
 
 test('fairBy a header lets a tenant overtake the backlog of another', async () => {
   const { app, runs, step, as, start } = await shop({ celeriacQueueLimits: { celery: { fairBy: 'header:Tenant' } } });
-  const gate = deferred<null>();
+  const gate = Promise.withResolvers<null>();
   const blocks = app.task('blocks', () => gate.promise);
   await as('a', () => blocks.delay());
   for (const name of `${'a'.repeat(20)}b`) await as(name, () => step.delay('run'));

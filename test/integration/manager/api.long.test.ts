@@ -7,7 +7,6 @@ import { OPERATIONS } from '../../../src/manager/api/operations/operations.ts';
 import { serve, type RunningServer } from '../../../src/manager/api/server.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { WhereaboutsDocument } from '../../../src/manager/api/documents.ts';
@@ -30,7 +29,7 @@ const lines: string[] = [];
 /** The processed items, keyed by the job's name in the test. */
 const worked = new Map<string, number[]>();
 /** The gate that a job's fourth item waits for, keyed by the job's name in the test. */
-const gates = new Map<string, Deferred<undefined>>();
+const gates = new Map<string, PromiseWithResolvers<undefined>>();
 
 function makeApp(url: string): Celeriac {
   const made = autoClose(
@@ -112,7 +111,7 @@ async function untilStatus(id: string, status: string): Promise<Record<string, u
 }
 
 test('a paused job resumes from its checkpoint under a new id, and the old id gets the final result', async () => {
-  const gate = deferred<undefined>();
+  const gate = Promise.withResolvers<undefined>();
   gates.set('paused', gate);
   const id = await create({
     task_name: 'jobs.steps',
@@ -344,7 +343,7 @@ test('an unchanged job status returns 304 for its ETag', async () => {
 });
 
 test('job updates are streamed as server-sent events and over WebSocket until the job ends', async () => {
-  const gate = deferred<undefined>();
+  const gate = Promise.withResolvers<undefined>();
   gates.set('told', gate);
   const id = await create({ task_name: 'jobs.steps', args: ['told', 40] });
   const socket = new WebSocket(`${server.url.replace('http', 'ws')}/api/v1/jobs/${id}/events`, [

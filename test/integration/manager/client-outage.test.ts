@@ -2,7 +2,6 @@
 import { expect, test } from '@jest/globals';
 import { BackendError, Celeriac, JobManager, TimeoutError } from '../../../src/index.ts';
 import { jobsRedis } from '../../../src/features/jobs/store/access/jobs-redis.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startJobApi } from '../../support/job-api.ts';
 import { named, Proxy } from '../../support/proxy.ts';
@@ -68,7 +67,7 @@ test('a change that loses its connection names the job, and says that it may hav
 test('a cancel that gives up halfway is completed when Redis is back', async () => {
   const { app, jobs, id, disconnect, reconnect } = await start();
   const look = jobs.getJob.bind(jobs);
-  const givenUp = deferred<string>();
+  const givenUp = Promise.withResolvers<string>();
   jobs.getJob = async (asked) => {
     const job = await look(asked);
     if (job.status !== 'cancelled') return job;
@@ -101,7 +100,7 @@ test('a stream, a call inside a task and the manager of the HTTP API wait for Re
   const api = await startJobApi(proxy.url, IMPATIENT);
   const worker = autoClose(new Celeriac('shop', { brokerUrl: server.freshDb(), resultBackend: '' }));
   worker.configure({ logger: keepingLogger([]) });
-  const inTask = deferred<{ readonly reading: Promise<unknown> }>();
+  const inTask = Promise.withResolvers<{ readonly reading: Promise<unknown> }>();
   const read = worker.task('read', () => inTask.resolve({ reading: jobs.getJob(id) }));
   await testWorker(worker).start();
   await disconnect();

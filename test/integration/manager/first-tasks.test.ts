@@ -2,7 +2,6 @@
 import { expect, jest, test } from '@jest/globals';
 import { Celeriac } from '../../../src/index.ts';
 import { receivedTasks } from '../../../src/operations/history/received-tasks.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { Pidbox } from '../../../src/client/control/pidbox.ts';
 import { onCleanup } from '../../support/cleanup.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
@@ -18,7 +17,7 @@ test('a task that starts before its worker is online belongs to that process', a
   const url = redis.freshDb();
   const app = autoClose(new Celeriac('shop', { brokerUrl: url, workerSendTaskEvents: true }));
   app.configure({ logger: keepingLogger() });
-  const gate = deferred<undefined>();
+  const gate = Promise.withResolvers<undefined>();
   const render = app.task('render', () => gate.promise);
   await startJobApi(url);
   await untilRecording(app);

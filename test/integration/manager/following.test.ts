@@ -3,7 +3,6 @@ import { describe, expect, test } from '@jest/globals';
 import { Celeriac, chain, chord, group, JobManager, type Job, type TaskContext } from '../../../src/index.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { recordCalls, startTestWorker } from '../../../src/testing/index.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { Proxy } from '../../support/proxy.ts';
@@ -130,7 +129,7 @@ describe('the progress of a job', () => {
   });
 
   test('does not fall back under its first id while the job completes', async () => {
-    const turn = deferred<undefined>();
+    const turn = Promise.withResolvers<undefined>();
     let runs = 0;
     const { app, report, manager, reaches } = open();
     const proxy = await Proxy.start(String(app.config.resultBackend));
@@ -159,7 +158,7 @@ describe('the progress of a job', () => {
   });
 
   test('reaches the events of its first id through two resumes, up to its failure', async () => {
-    const turns = [1, 2, 3].map(() => deferred<undefined>());
+    const turns = [1, 2, 3].map(() => Promise.withResolvers<undefined>());
     let runs = 0;
     const { report, manager, reaches, work } = open(async (task) => {
       const run = (runs += 1);

@@ -4,7 +4,6 @@ import { randomUUID } from 'node:crypto';
 import { Celeriac, chain, chord, JobManager, type AsyncResult } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
@@ -14,7 +13,7 @@ let redis: RedisPort;
 let app: Celeriac;
 let manager: JobManager;
 const runs: string[] = [];
-const gate = deferred<undefined>();
+const gate = Promise.withResolvers<undefined>();
 
 beforeAll(async () => {
   const url = server.freshDb();

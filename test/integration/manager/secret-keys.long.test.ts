@@ -2,7 +2,6 @@
 import { expect, test } from '@jest/globals';
 import type { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { envelope } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi } from '../../support/job-api.ts';
@@ -12,7 +11,7 @@ import { untilRecording } from '../../support/history.ts';
 const server = useRedis();
 
 test('secret limit and unique keys are masked in API responses, and the masked key works as a filter', async () => {
-  const gate = deferred<null>();
+  const gate = Promise.withResolvers<null>();
   const api = await startJobApi(server.freshDb(), { workerSendTaskEvents: true }, (app: Celeriac) => {
     const run = (_key: string): Promise<null> => gate.promise;
     app.task('call', { params: ['apiKey'], limits: { by: 'apiKey', concurrency: 1 } }, run);
@@ -65,7 +64,7 @@ test.each([
 ])(
   'the secret key of %s is masked, and the masked key works as a filter',
   async (_name, limit, name) => {
-    const gate = deferred<null>();
+    const gate = Promise.withResolvers<null>();
     const settings = { celeriacQueueLimits: { celery: limit }, celeriacSecretNames: ['iban'] };
     const api = await startJobApi(server.freshDb(), settings, (app: Celeriac) => {
       app.task('call', { params: ['apiKey', 'iban'] }, (_key: string, _iban: string) => gate.promise);

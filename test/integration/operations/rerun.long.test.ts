@@ -6,7 +6,6 @@ import { HistoryKeys } from '../../../src/features/history/keys.ts';
 import { BEGIN_RERUN, SEND_RERUN } from '../../../src/features/history/scripts.ts';
 import { Celeriac, chain, chord, group } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -113,7 +112,7 @@ test.each(SOURCE_NAMES)(
 test('a rerun waits until the worker has finished handling the failure, and then continues the chain', async () => {
   const { app, hook, hooked, echo, outcome, clientBehindProxy } = await shop({ resultExtended: true });
   const { proxy, client } = await clientBehindProxy();
-  const ended = deferred<undefined>();
+  const ended = Promise.withResolvers<undefined>();
   hook.hasEnded = ended.promise;
   const { id } = await chain(hooked.s('order').set({ taskId: 'first' }), echo.s()).applyAsync();
   expect(await outcome('first')).toBe('declined');

@@ -8,7 +8,6 @@ import { startTestWorker, type TestWorker, type TestWorkerOptions } from '../../
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { until } from '../../support/until.ts';
 
 const server = useRedis();
@@ -91,7 +90,7 @@ describe('a worker in the test process', () => {
   test('idle() waits for a job whose value or child has come, but not for its later sleep', async () => {
     const app = newApp();
     const jobs = autoClose(new JobManager(app));
-    const gate = deferred<undefined>();
+    const gate = Promise.withResolvers<undefined>();
     const pay = app.task('pay', () => gate.promise);
     app.task('refund', { bind: true, job: true }, async (task) => {
       await task.waitFor('approval');
@@ -115,7 +114,7 @@ describe('a worker in the test process', () => {
     const app = newApp();
     let ran = 0;
     const later = app.task('later', () => void (ran += 1));
-    const [begun, gate] = [deferred<undefined>(), deferred<undefined>()];
+    const [begun, gate] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
     const slow = app.task('slow', async () => {
       begun.resolve(undefined);
       await gate.promise;
@@ -251,7 +250,7 @@ describe('hooks', () => {
 describe('task.checkpoint', () => {
   test('a checkpoint is stored in the result backend for one day, and a retry can load it', async () => {
     const app = newApp();
-    const gate = deferred<undefined>();
+    const gate = Promise.withResolvers<undefined>();
     const task = app.task('t', { bind: true }, async (self) => {
       if (self.request.retries > 0) await gate.promise;
       const saved = await self.checkpoint.load<{ at: number }>();

@@ -8,7 +8,6 @@ import type { Settings } from '../../../src/config/config.ts';
 import { Celeriac, chain, chord, currentTask } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { infoFields, infoText } from '../../../src/redis/connection/server-info.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
@@ -164,7 +163,7 @@ describe.each(['known', 'unknown'])('a Redis that stays above its %s limit', (li
 
 test('a limited backlog does not push Redis over its limit', async () => {
   const app = appOf();
-  const gate = deferred<undefined>();
+  const gate = Promise.withResolvers<undefined>();
   const task = app.task('work', { acksLate: true, limits: { concurrency: 10 } }, () => gate.promise);
   await Promise.all(range(6000).map(() => task.delay()));
   const limit = await fillTo(0.83);
@@ -228,7 +227,7 @@ test.each([
 
 test('duplicates of a unique task stay queued, and the retry that they wait for is fetched from behind them', async () => {
   const app = appOf();
-  const gate = deferred<undefined>();
+  const gate = Promise.withResolvers<undefined>();
   app.task('work', { unique: { onDuplicate: 'join' } }, async () => {
     const task = currentTask();
     await gate.promise;

@@ -9,7 +9,6 @@ import { CLAIM } from '../../../src/broker/holding/scripts.ts';
 import { Celeriac } from '../../../src/app/app.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { envelope, testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
@@ -21,8 +20,8 @@ let redis: RedisPort;
 let proxy: Proxy;
 let app: Celeriac;
 let runs: string[];
-let begun: Deferred<void>;
-let end: Deferred<void>;
+let begun: PromiseWithResolvers<void>;
+let end: PromiseWithResolvers<void>;
 
 beforeEach(async () => {
   const url = server.freshDb();
@@ -30,8 +29,8 @@ beforeEach(async () => {
   await redis.command('SCRIPT', 'LOAD', CLAIM.lua);
   proxy = await Proxy.start(url);
   runs = [];
-  begun = deferred();
-  end = deferred();
+  begun = Promise.withResolvers();
+  end = Promise.withResolvers();
   app = autoClose(new Celeriac('landed', { brokerUrl: proxy.url, resultBackend: url }));
   app.configure({ logger: keepingLogger([]) });
   app.task('tasks.add', { bind: true }, (task, x = 0, y = 0) => {

@@ -4,7 +4,6 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { Celeriac, signals } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { TaskCounters } from '../../../src/worker/metrics/task-counters.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
@@ -25,7 +24,7 @@ function setUp(url: string, settings: Settings = {}) {
   const lines: string[] = [];
   const app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, ...settings }));
   app.configure({ logger: keepingLogger(lines), env: {} });
-  const gate = deferred<string>();
+  const gate = Promise.withResolvers<string>();
   const open = (): void => gate.resolve('opened');
   return {
     app,

@@ -3,7 +3,6 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { once } from 'node:events';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { Proxy } from '../../support/proxy.ts';
@@ -18,13 +17,13 @@ let proxy: Proxy;
 let client: Celeriac;
 let log: string[];
 let story: string[];
-let gates: Record<'old' | 'new', Deferred<undefined>>;
+let gates: Record<'old' | 'new', PromiseWithResolvers<undefined>>;
 
 beforeEach(async () => {
   url = server.freshDb();
   [redis, proxy] = [testPort(url), await Proxy.start(url)];
   client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
-  [log, story, gates] = [[], [], { old: deferred(), new: deferred() }];
+  [log, story, gates] = [[], [], { old: Promise.withResolvers(), new: Promise.withResolvers() }];
 });
 afterEach(() => {
   for (const gate of Object.values(gates)) gate.resolve(undefined);

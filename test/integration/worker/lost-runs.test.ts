@@ -6,7 +6,6 @@ import { UPDATE_RUNS } from '../../../src/broker/leases/scripts.ts';
 import { Celeriac, chain, chord, JobManager, type TaskContext } from '../../../src/index.ts';
 import { revokeLost } from '../../../src/operations/rerun/lost-part.ts';
 import { reconnectNow } from '../../../src/redis/connection/open-links.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { snapshot } from '../../support/lost-writes.ts';
@@ -24,7 +23,7 @@ const DIED = 'WorkerLostError: Its worker died while it ran.';
 async function shop(settings: Record<string, unknown> = {}) {
   const url = server.freshDb();
   const [proxy, redis] = [await Proxy.start(url), testPort(url)];
-  const [lines, effects, released] = [[] as string[], [] as string[], deferred<undefined>()];
+  const [lines, effects, released] = [[] as string[], [] as string[], Promise.withResolvers<undefined>()];
   const open = (at: string, gate?: Promise<unknown>): Celeriac => {
     const timing = { celeriacLeaseSeconds: 600, celeriacRecoveryInterval: 0.1 };
     const app = autoClose(new Celeriac('shop', { brokerUrl: at, resultBackend: at, ...timing, ...settings }));

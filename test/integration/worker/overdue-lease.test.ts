@@ -4,7 +4,6 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { RENEW } from '../../../src/broker/leases/scripts.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy } from '../../support/proxy.ts';
@@ -22,7 +21,7 @@ const ALL = ['held', ...PREFETCHED.map((name, i) => `${name} ${i}`)];
 /** Starts a worker behind a proxy. Its only slot runs a job until `release()`, and it has prefetched further work. */
 async function busyWorker({ url = server.freshDb(), isTestWorker = false, afterRelease = (): void => undefined } = {}) {
   const [proxy, redis] = [await Proxy.start(url), testPort(url)];
-  const [lines, ran, released] = [[] as string[], [] as string[], deferred<undefined>()];
+  const [lines, ran, released] = [[] as string[], [] as string[], Promise.withResolvers<undefined>()];
   const open = (at: string): Celeriac => {
     const settings = { celeriacLeaseSeconds: LEASE_SECONDS, workerPrefetchMultiplier: 20 };
     const app = autoClose(new Celeriac('overdue', { brokerUrl: at, resultBackend: at, ...settings }));

@@ -4,7 +4,6 @@ import { TAKE } from '../../../src/broker/fetching/scripts.ts';
 import { numbersByName } from '../../../src/cli/base/options.ts';
 import { Celeriac, startWorker } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { CoreGates } from '../../../src/worker/gates/core-gates.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
@@ -28,7 +27,7 @@ function setUp(taskOptions = {}, settings = {}) {
   const app = autoClose(new Celeriac('test', { brokerUrl: proxy.url, resultBackend: proxy.url, ...settings }));
   const lines: string[] = [];
   app.configure({ logger: keepingLogger(lines) });
-  const release = deferred<undefined>();
+  const release = Promise.withResolvers<undefined>();
   const seen = { started: [] as number[], running: 0, peak: 0 };
   const bulk = app.task('bulk', { queue: 'bulk', ...taskOptions }, async (n: number) => {
     seen.started.push(n);

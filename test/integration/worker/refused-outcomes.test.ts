@@ -5,7 +5,6 @@ import { connect, createServer, type AddressInfo } from 'node:net';
 import type { Worker } from '../../../src/app/worker.ts';
 import { Celeriac, chain, chord } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -23,7 +22,7 @@ let app: Celeriac;
 let worker: Worker;
 let lines: string[];
 let wording: string;
-let gate: Deferred<void>;
+let gate: PromiseWithResolvers<void>;
 let runs: number;
 
 /** Starts a server behind a relay that rewords its refusals. They keep their length, which a reply may state. */
@@ -48,7 +47,7 @@ async function rewordedServer(): Promise<[admin: RedisPort, url: string]> {
 
 beforeEach(async () => {
   const [first, second] = [await rewordedServer(), await rewordedServer()];
-  [broker, results, lines, gate, runs] = [first[0], second[0], [], deferred(), 0];
+  [broker, results, lines, gate, runs] = [first[0], second[0], [], Promise.withResolvers(), 0];
   app = autoClose(new Celeriac('test', { brokerUrl: first[1], resultBackend: second[1], taskAcksLate: true }));
   app.configure({ logger: keepingLogger(lines) });
   app.task('work', async (..._results: unknown[]) => {

@@ -2,7 +2,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, chord } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import type { Worker } from '../../../src/app/worker.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
@@ -17,13 +16,13 @@ let redis: RedisPort;
 let client: Celeriac;
 let workers: Worker[];
 let ran: unknown[];
-let release: Deferred<undefined>;
+let release: PromiseWithResolvers<undefined>;
 
 beforeEach(() => {
   url = server.freshDb();
   redis = testPort(url);
   client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
-  [workers, ran, release] = [[], [], deferred()];
+  [workers, ran, release] = [[], [], Promise.withResolvers()];
 });
 afterEach(() => {
   release.resolve(undefined);

@@ -2,7 +2,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { Celeriac } from '../../../src/app/app.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 
@@ -18,8 +17,8 @@ beforeEach(() => {
 const revoke = (id: string): Promise<unknown> => app.control.revoke(id, { reply: true, limit: 1, timeout: 60 });
 
 test('a revoke without terminate does not change the state or result of a running or finished task', async () => {
-  const started = deferred<undefined>();
-  const end = deferred<string>();
+  const started = Promise.withResolvers<undefined>();
+  const end = Promise.withResolvers<string>();
   app.task('tasks.slow', () => {
     started.resolve(undefined);
     return end.promise;

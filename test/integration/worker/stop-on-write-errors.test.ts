@@ -4,7 +4,6 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { LeaseRenewal } from '../../../src/broker/leases/lease-renewal.ts';
 import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { testChannel, testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
@@ -25,7 +24,7 @@ beforeAll(async () => {
 test('a worker that stops while Redis rejects writes finishes its task, logs the failed cleanup, and disconnects', async () => {
   const lines: string[] = [];
   const told: string[] = [];
-  const gate = deferred<unknown>();
+  const gate = Promise.withResolvers<unknown>();
   const app = new Celeriac('test', { brokerUrl: server.url, taskIgnoreResult: true });
   app.configure({ logger: keepingLogger(lines) });
   const task = app.task('tasks.gated', async () => {

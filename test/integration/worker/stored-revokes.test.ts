@@ -4,7 +4,6 @@ import { READ_NEW_REVOKES } from '../../../src/broker/control/scripts.ts';
 import { TAKE, TAKE_DUE } from '../../../src/broker/fetching/scripts.ts';
 import { Celeriac, type AsyncResult } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { calls, named, popsFrom, Proxy } from '../../support/proxy.ts';
@@ -19,14 +18,14 @@ let redis: RedisPort;
 let proxy: Proxy;
 let client: Celeriac;
 let ran: string[];
-let release = deferred<undefined>();
+let release = Promise.withResolvers<undefined>();
 
 beforeEach(async () => {
   url = server.freshDb();
   redis = testPort(url);
   proxy = await Proxy.start(url);
   client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
-  [ran, release] = [[], deferred<undefined>()];
+  [ran, release] = [[], Promise.withResolvers<undefined>()];
 });
 
 async function start(options = {}, neighborOptions = {}): Promise<void> {

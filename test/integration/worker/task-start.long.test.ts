@@ -5,7 +5,6 @@ import { Celeriac } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { Dispatcher } from '../../../src/worker/consumer/dispatcher.ts';
 import type { Worker, WorkerOptions } from '../../../src/app/worker.ts';
-import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { calls, Proxy, type Held } from '../../support/proxy.ts';
@@ -22,7 +21,7 @@ let client: Celeriac;
 let lines: string[];
 let ran: string[];
 /** tasks.gated waits for this. */
-let gate: Deferred<unknown>;
+let gate: PromiseWithResolvers<unknown>;
 
 beforeEach(async () => {
   url = server.freshDb();
@@ -31,7 +30,7 @@ beforeEach(async () => {
   client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   lines = [];
   ran = [];
-  gate = deferred();
+  gate = Promise.withResolvers();
 });
 
 async function start(

@@ -6,7 +6,6 @@ import { examine } from '../../../src/cli/doctor/examine.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { Celeriac, xmap } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, tempFolder, useRedis } from '../../support/fixture.ts';
 import { findPython, python, startPythonWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -159,7 +158,7 @@ test('a celery.map call that waits for a Python worker does not block later task
 test('a worker requeues a map of an unknown task that waited for a limit, and frees its slot in the limit', async () => {
   const settings = { ...ADOPTED, celeriacQueueLimits: { celery: { concurrency: 1 } } };
   const other = autoClose(new Celeriac('other', { brokerUrl: urls.broker, resultBackend: urls.backend, ...settings }));
-  const [started, gate] = [deferred<undefined>(), deferred<undefined>()];
+  const [started, gate] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
   other.configure({ logger: keepingLogger() });
   other.task('tasks.add', () => (started.resolve(undefined), gate.promise));
   const first = autoClose(await startTestWorker(other, { hostname: 'other@h' }));

@@ -14,7 +14,6 @@ import { examine, examineSetup } from '../../../src/cli/doctor/examine.ts';
 import { Celeriac, RedBeat } from '../../../src/index.ts';
 import type { Condition as Warning } from '../../../src/console/documents.ts';
 import { THRESHOLDS } from '../../../src/operations/health/thresholds.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
@@ -164,7 +163,7 @@ async function watch(url: string, settings = {}, { checksSetup = false } = {}) {
     const { api, shows } = await watch(url);
     const hang = async (queue: string, prefetchMultiplier: number) => {
       const app = appOf(url);
-      const [started, end] = [deferred<undefined>(), deferred<undefined>()];
+      const [started, end] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
       app.task(`new.${queue}`, () => (started.resolve(undefined), end.promise));
       const nodename = `${queue}@h`;
       const queues = app.queues.select({ nodename, include: [queue] });
@@ -281,7 +280,7 @@ print(json.dumps(chord([echo.s(1), app.signature('new', task_id='part')], echo.s
     const [old] = await Promise.all([work(release(), 'old@h'), startPythonWorker({ broker: url }, { args, settings })]);
     await sees(process.pid);
     await shows([]);
-    const [capped, end] = [appOf(url), deferred<undefined>()];
+    const [capped, end] = [appOf(url), Promise.withResolvers<undefined>()];
     capped.task('long', () => end.promise);
     const queues = capped.queues.select({ nodename: 'bulk@h', include: ['bulk'] });
     await testWorker(capped, { nodename: 'bulk@h', queues, queueConcurrency: { bulk: 1 } }).start();

@@ -3,7 +3,6 @@ import { afterEach, beforeAll, describe, expect, jest, test } from '@jest/global
 import type { Locator, Page } from 'playwright-core';
 import type { WorkerProcess } from '../../../src/features/history/roster.ts';
 import { Celeriac, chain, RedBeat, type Job, type JobManager } from '../../../src/index.ts';
-import { deferred, type Deferred } from '../../../src/util/async/deferred.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { untilRecording } from '../../support/history.ts';
@@ -24,13 +23,13 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
   let jobs: JobManager;
   let operator: Operator;
   let page: Page;
-  const gates = new Map<string, Deferred<void>>();
+  const gates = new Map<string, PromiseWithResolvers<void>>();
   const charged: string[] = [];
   const declined = new Set<string>();
 
   /** Holds the runs with this name until it is resolved. */
-  function gate(name: string): Deferred<void> {
-    const known = gates.get(name) ?? deferred();
+  function gate(name: string): PromiseWithResolvers<void> {
+    const known = gates.get(name) ?? Promise.withResolvers();
     gates.set(name, known);
     return known;
   }
@@ -438,7 +437,7 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
       await sendChain('label', 'jam');
       await until('the failure', async () => (await app.asyncResult('jam-end').state()) === 'FAILURE');
       await until('the kept failure', async () => (await app.history.get('jam'))?.state === 'FAILURE');
-      const [search, why] = [deferred<undefined>(), /\/jam-end\/why/u];
+      const [search, why] = [Promise.withResolvers<undefined>(), /\/jam-end\/why/u];
       await page.route(why, (request) => search.promise.then(() => request.continue()).catch(() => undefined));
       onCleanup(() => (search.resolve(undefined), page.unroute(why)));
       await operator.open('jobs/jam-end');

@@ -14,7 +14,6 @@ import { taskDocument } from '../../../src/manager/api/task-document.ts';
 import { mountManager, type MountedManager } from '../../../src/express/index.ts';
 import { Celeriac, chord, crontab, JobManager, RedBeat } from '../../../src/index.ts';
 import { settingReference } from '../../../src/manager/api/setting-reference.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { untilRecording } from '../../support/history.ts';
@@ -443,7 +442,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     test('a value cannot be sent while the arguments load, and long ones leave the buttons on the screen', async () => {
       await operator.open('jobs/refund-1');
       await operator.sees('order 1');
-      const loaded = deferred<undefined>();
+      const loaded = Promise.withResolvers<undefined>();
       await page.route(ARGUMENTS, async (route) => {
         await loaded.promise;
         await route.fulfill({ json: { args: `('${'x'.repeat(4000)}',)`, kwargs: '{}' } });

@@ -4,7 +4,6 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { AnySignature } from '../../../src/canvas/signature.ts';
 import { Celeriac, chain, chord, group, type TaskContext } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
-import { deferred } from '../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { startPythonWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -40,7 +39,7 @@ test.each<[string, (step: AnySignature) => AnySignature]>([
   ['the body of a chord', (step) => chord([inPython(), inPython()], step)],
 ])("a unique task's continuation that Python sends as %s does not displace a newer call", async (key, around) => {
   const call = (note: string) => app.signature('import', { args: [key, note], immutable: true });
-  const [started, gate] = [deferred<undefined>(), deferred<undefined>()];
+  const [started, gate] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
   actions.set('first', async (task) => {
     started.resolve(undefined);
     await gate.promise;
@@ -62,7 +61,7 @@ test("with onDuplicate 'join', a duplicate call never gets the result of an inte
   const call = (note: string) => app.signature('shared', { args: [note], immutable: true });
   /** Sends a call while the run with the note `during` holds the key, and then lets that run do `action`. */
   const sendDuring = (during: string, note: string, action: (task: TaskContext) => unknown) => {
-    const sent = deferred<string>();
+    const sent = Promise.withResolvers<string>();
     actions.set(during, async (task) => {
       const { id } = await call(note).applyAsync();
       await until('the call to wait', async () => (await app.why(id)).waitsFor?.kind === 'unique');

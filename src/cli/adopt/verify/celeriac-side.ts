@@ -15,7 +15,6 @@ import { FAILURE, SUCCESS } from '../../../protocol/states.ts';
 import { isProtocol1Body, liftProtocol1, readTaskBody } from '../../../protocol/task-message.ts';
 import { readTaskPayload } from '../../../protocol/forwarding.ts';
 import { openRedis } from '../../../redis/connection/connection.ts';
-import { deferred } from '../../../util/async/deferred.ts';
 import { withTimeout } from '../../../util/async/with-timeout.ts';
 import { definedOnly } from '../../../util/values/defined-only.ts';
 import { Worker } from '../../../app/worker.ts';
@@ -77,7 +76,7 @@ export class CeleriacSide implements Side {
   async receive(probe: Probe): Promise<ReceivedCall | null> {
     await this.stop();
     if (!(await this.#hasReadableMessage())) return null;
-    const call = deferred<ReceivedCall>();
+    const call = Promise.withResolvers<ReceivedCall>();
     const app = this.#newApp();
     app.task(PROBE_TASK, { bind: true, params: ['*args', '**kwargs'] }, (task, args: unknown[], kwargs: object) => {
       call.resolve({ id: task.request.id, args, kwargs: { ...kwargs }, headers: task.request.headers });

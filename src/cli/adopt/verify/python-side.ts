@@ -3,7 +3,6 @@ import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import { SETTING_NAMES } from '../../../config/table.ts';
-import { deferred } from '../../../util/async/deferred.ts';
 import type { PythonApp } from '../python-app.ts';
 import { answerIn, cannotLoad, cannotRun, pythonEnvironment, pythonProgram } from '../python-program.ts';
 import { PROBE_TASK, type Probe, type ReceivedCall, type Side, type Stored } from './probes.ts';
@@ -35,7 +34,7 @@ export class PythonSide implements Side {
   /** The callers that await an answer, in the order in which Python answers. */
   readonly #waiting: ((answer: unknown) => void)[] = [];
   /** Resolves with the exit code or signal. */
-  readonly #ended = deferred<string>();
+  readonly #ended = Promise.withResolvers<string>();
   #stderr = '';
   #ignoresResults = false;
 

@@ -226,8 +226,7 @@ export class Permits implements OwnedResources {
     const byInstance = new Map<string, PermitRelease[]>();
     for (const { permit, use } of chunk) {
       const [instance = '', name = ''] = permit.split('/');
-      const releases = byInstance.get(instance) ?? [];
-      byInstance.set(instance, releases);
+      const releases = byInstance.getOrInsertComputed(instance, () => []);
       releases.push({ name, ...use });
     }
     try {

@@ -39,9 +39,7 @@ const serversOfApps = new WeakMap<LockServersApp, PythonLockServers>();
 export class PythonLockServers {
   /** Returns the same one for each call, because its connections stay open until the app is closed. */
   static of(app: LockServersApp): PythonLockServers {
-    const servers = serversOfApps.get(app) ?? new PythonLockServers(app);
-    serversOfApps.set(app, servers);
-    return servers;
+    return serversOfApps.getOrInsertComputed(app, () => new PythonLockServers(app));
   }
 
   readonly #app: LockServersApp;
@@ -117,9 +115,7 @@ export class PythonLockServers {
   #redisOf(library: PythonLock['library']): RedisPort {
     const target = this.#targets[library];
     if (target === null) return this.#app.broker;
-    const redis = this.#connections.get(target) ?? this.#app.connectTo(target);
-    this.#connections.set(target, redis);
-    return redis;
+    return this.#connections.getOrInsertComputed(target, () => this.#app.connectTo(target));
   }
 }
 

@@ -250,11 +250,8 @@ export class LimitGate {
   }
 
   #rulesIn(queue: string, definition: TaskDefinition): readonly Rule[] {
-    let byQueue = this.#rules.get(definition);
-    if (byQueue === undefined) this.#rules.set(definition, (byQueue = new Map<string, readonly Rule[]>()));
-    let rules = byQueue.get(queue);
-    if (rules === undefined) byQueue.set(queue, (rules = rulesOf(definition, queue, this.#queueLimits.get(queue))));
-    return rules;
+    const byQueue = this.#rules.getOrInsertComputed(definition, () => new Map<string, readonly Rule[]>());
+    return byQueue.getOrInsertComputed(queue, () => rulesOf(definition, queue, this.#queueLimits.get(queue)));
   }
 
   /**

@@ -309,8 +309,7 @@ export class UniqueGate {
   /** Computes the request's unique key. Returns null for a broadcast, which every worker runs. */
   #keyOf({ delivery, type: { definition }, args, kwargs, headers }: Request): string | BadKey | null {
     if (this.#parts.channel.isBroadcast(delivery)) return null;
-    const reader = this.#readers.get(definition) ?? uniqueReader(definition, this.#parts.config);
-    this.#readers.set(definition, reader);
+    const reader = this.#readers.getOrInsertComputed(definition, () => uniqueReader(definition, this.#parts.config));
     return reader(args, kwargs, headers.custom);
   }
 

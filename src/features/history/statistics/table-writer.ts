@@ -46,8 +46,7 @@ export class TableWriter<Row> {
   /** Returns the row that the next flush adds for this time and name. The caller changes it. */
   row(atMs: number, name: string): Row {
     const startMs = atMs - (atMs % (this.#table.resolutions[0]?.stepMs ?? 1));
-    let rows = this.#added.get(startMs);
-    if (rows === undefined) this.#added.set(startMs, (rows = new Map<string, Row>()));
+    const rows = this.#added.getOrInsertComputed(startMs, () => new Map<string, Row>());
     return rowOf(this.#table, rows, name);
   }
 

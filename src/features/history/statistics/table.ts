@@ -35,9 +35,7 @@ export interface Bucket<Row> {
 
 /** Returns the row with this name, after creating it if necessary. */
 export function rowOf<Row>(table: Table<Row>, rows: Map<string, Row>, name: string): Row {
-  let row = rows.get(name);
-  if (row === undefined) rows.set(name, (row = table.empty()));
-  return row;
+  return rows.getOrInsertComputed(name, () => table.empty());
 }
 
 /** Returns the number of the bucket that contains a time. */

@@ -88,9 +88,7 @@ export class Totals {
   }
 
   #sumsOf(name: string): Sums {
-    let sums = this.#byName.get(name);
-    if (sums === undefined) this.#byName.set(name, (sums = { index: this.#byName.size, current: [], previous: [] }));
-    return sums;
+    return this.#byName.getOrInsertComputed(name, () => ({ index: this.#byName.size, current: [], previous: [] }));
   }
 }
 

@@ -96,8 +96,7 @@ export class CallWatcher {
   /** The messages that are woken in one turn of the event loop share a call. */
   wakeSoon(queue: string, field: string): void {
     this.forget(field);
-    const fields = this.#waking.get(queue) ?? [];
-    this.#waking.set(queue, fields);
+    const fields = this.#waking.getOrInsertComputed(queue, () => []);
     if (fields.push(field) === 1) void endOfTurn().then(() => this.wake(queue, fields.splice(0)));
   }
 

@@ -33,8 +33,7 @@ export async function readMovements(
       if (atMs - (depths.at(-1)?.atMs ?? 0) > MAX_GAP_MS) movements.delete(queue);
     for (const [queue, { depth, started, change, countedOut, countedMs, sampledMs }] of decodeBucket(FLOW, bytes)
       .rows) {
-      const movement = movements.get(queue) ?? { depths: [], movedAtMs: 0, stillMs: 0 };
-      movements.set(queue, movement);
+      const movement = movements.getOrInsertComputed(queue, () => ({ depths: [], movedAtMs: 0, stillMs: 0 }));
       movement.depths.push({ atMs, depth });
       if (depth === 0 || started > 0 || change < 0 || countedOut > 0)
         [movement.movedAtMs, movement.stillMs] = [atMs, 0];

@@ -33,8 +33,7 @@ export function runsByName(
   for (const task of tasks) {
     const { id, name, atMs, steps } = task;
     if (name === undefined) continue;
-    let type = byName.get(name);
-    if (type === undefined) byName.set(name, (type = empty()));
+    const type = byName.getOrInsertComputed(name, () => empty());
     // A failure before the first start was not a run, as with a dead letter that has been requeued since.
     const start = steps.findIndex((step) => step.state === 'STARTED' && step.isDerived !== true);
     const isReported = (task.recordedAtMs ?? atMs) >= sinceMs && start !== -1;

@@ -12,7 +12,6 @@ import type { Logger } from '../../../log.ts';
 import { dumps } from '../../../protocol/serializers/json.ts';
 import type { TaskRuntime } from '../../../tasks/context/context.ts';
 import { childrenToStore, type TaskRequest } from '../../../tasks/outcome/request.ts';
-import { deferred, type Deferred } from '../../../util/async/deferred.ts';
 import { FRAME, type Frame } from '../wire/frames.ts';
 import type { Call, CallError, CallReply } from '../wire/messages.ts';
 import type { Feature } from '../../../client/feature.ts';
@@ -20,7 +19,7 @@ import type { Feature } from '../../../client/feature.ts';
 /** Sends RPC calls from the child to the worker and matches the replies to them. */
 export class Calls {
   readonly #send: (frame: Frame) => void;
-  readonly #waiting = new Map<number, Deferred<unknown>>();
+  readonly #waiting = new Map<number, PromiseWithResolvers<unknown>>();
   #last = 0;
 
   constructor(send: (frame: Frame) => void) {
@@ -29,7 +28,7 @@ export class Calls {
 
   make(call: Call, body = ''): Promise<unknown> {
     const seq = (this.#last = (this.#last + 1) >>> 0);
-    const waiting = deferred<unknown>();
+    const waiting = Promise.withResolvers<unknown>();
     this.#waiting.set(seq, waiting);
     this.#send({ kind: FRAME.call, seq, head: dumps(call), body });
     return waiting.promise;

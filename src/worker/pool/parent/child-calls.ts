@@ -54,12 +54,9 @@ export class ChildCalls {
   }
 
   #loggerOf(child: Child): Logger {
-    let logger = this.#loggers.get(child);
-    if (logger === undefined) {
-      logger = this.#options.logger.child({ [PROCESS]: { name: child.name, pid: child.pid } });
-      this.#loggers.set(child, logger);
-    }
-    return logger;
+    return this.#loggers.getOrInsertComputed(child, () =>
+      this.#options.logger.child({ [PROCESS]: { name: child.name, pid: child.pid } }),
+    );
   }
 
   async #execute(call: Call, body: string): Promise<unknown> {

@@ -1,6 +1,5 @@
 /** The state of one task run in the prefork or threads pool, and the outcomes that are reported if its child dies. */
 import type { FailureOutcome, Outcome } from '../../../tasks/outcome/outcome.ts';
-import { deferred, type Deferred } from '../../../util/async/deferred.ts';
 import type { HookFailure } from '../../../tasks/hooks.ts';
 import type { Request } from '../../request/request.ts';
 import type { Child } from './child.ts';
@@ -10,7 +9,7 @@ import type { LimitTimers } from '../base/time-limits.ts';
 export interface Run {
   readonly request: Request;
   readonly seq: number;
-  readonly ended: Deferred<Outcome>;
+  readonly ended: PromiseWithResolvers<Outcome>;
   child: Child | undefined;
   /**
    * True if the run counts toward the pool's occupied slots. This can be the case while it is still waiting for a
@@ -32,8 +31,8 @@ export interface Run {
   endMemoryWatch: (() => void) | undefined;
   /** The outcome to report if the pool kills the child deliberately, for example on a timeout. */
   forcedOutcome: Outcome | undefined;
-  finishing: Deferred<HookFailure | null> | undefined;
-  windingDown?: Deferred<void>;
+  finishing: PromiseWithResolvers<HookFailure | null> | undefined;
+  windingDown?: PromiseWithResolvers<void>;
 }
 
 export function newRun(request: Request, seq: number): Run {
@@ -41,7 +40,7 @@ export function newRun(request: Request, seq: number): Run {
     request,
     seq,
     hasSlot: false,
-    ended: deferred<Outcome>(),
+    ended: Promise.withResolvers<Outcome>(),
     child: undefined,
     isSent: false,
     hasBegun: false,

@@ -11,7 +11,6 @@ import { signals } from '../../../signals/signals.ts';
 import { backoffMs, type BackoffPolicy } from '../../../util/async/backoff.ts';
 import type { Clock } from '../../../util/async/clock.ts';
 import { usableCpus } from '../../../util/system/cpus.ts';
-import { deferred, type Deferred } from '../../../util/async/deferred.ts';
 import { exitStatus } from '../../../util/system/process-signals.ts';
 import { Child, type ChildRole } from './child.ts';
 import type { Frame } from '../wire/frames.ts';
@@ -57,11 +56,11 @@ export class Supervisor {
   /** Cancels the current backoff delay. Undefined if there is none. */
   #cancelBackoff: (() => void) | undefined;
   #isStopping = false;
-  #starting: Deferred<void> | undefined;
-  #restarting: Deferred<void> | undefined;
+  #starting: PromiseWithResolvers<void> | undefined;
+  #restarting: PromiseWithResolvers<void> | undefined;
   /** A queued restart that will begin when the current restart has finished. */
   #queuedRestart: Promise<void> | undefined;
-  #empty: Deferred<void> | undefined;
+  #empty: PromiseWithResolvers<void> | undefined;
 
   constructor(options: SupervisorOptions) {
     this.#options = options;
@@ -84,7 +83,7 @@ export class Supervisor {
 
   /** Starts the children. Resolves when the first one is ready, and rejects if none can start. */
   start(): Promise<void> {
-    this.#starting = deferred();
+    this.#starting = Promise.withResolvers();
     this.#maintain();
     return this.#starting.promise;
   }
@@ -163,7 +162,7 @@ export class Supervisor {
     this.#isStopping = true;
     this.#clearBackoff();
     if (this.#children.size === 0) return;
-    this.#empty ??= deferred();
+    this.#empty ??= Promise.withResolvers();
     for (const child of this.#children) {
       if (child.state === 'ready' && child.busy === 0) child.retire(signal);
       else if (child.state !== 'leaving') child.kill('SIGKILL');
@@ -172,7 +171,7 @@ export class Supervisor {
   }
 
   #restart(): Promise<void> {
-    this.#restarting = deferred();
+    this.#restarting = Promise.withResolvers();
     const { promise } = this.#restarting;
     this.#generation += 1;
     this.#failures = 0;

@@ -30,12 +30,7 @@ export class RunHeads {
       };
       return dumps(head);
     }
-    let plain = this.#plain.get(queue);
-    if (plain === undefined) {
-      plain = JSON.stringify({ queue });
-      this.#plain.set(queue, plain);
-    }
-    return plain;
+    return this.#plain.getOrInsertComputed(queue, () => JSON.stringify({ queue }));
   }
 }
 

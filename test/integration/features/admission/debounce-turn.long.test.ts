@@ -4,7 +4,6 @@ import { CLOSE_DEBOUNCED } from '../../../../src/features/admission/debounce/deb
 import { Celeriac, type AsyncResult, type SendOptions } from '../../../../src/index.ts';
 import { ADMIT } from '../../../../src/features/admission/limits/scripts.ts';
 import { ENTER_UNIQUE } from '../../../../src/features/admission/unique/scripts.ts';
-import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import type { Worker } from '../../../../src/app/worker.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
@@ -22,13 +21,13 @@ let proxy: Proxy;
 let client: Celeriac;
 let worker: Worker | undefined;
 let ran: string[];
-let gates: Map<string, Deferred<undefined>>;
+let gates: Map<string, PromiseWithResolvers<undefined>>;
 
 beforeEach(async () => {
   url = server.freshDb();
   proxy = await Proxy.start(url);
   client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
-  [ran, gates, worker] = [[], new Map<string, Deferred<undefined>>(), undefined];
+  [ran, gates, worker] = [[], new Map<string, PromiseWithResolvers<undefined>>(), undefined];
 });
 afterEach(() => {
   for (const gate of gates.values()) gate.resolve(undefined);
@@ -71,7 +70,7 @@ const outcomes = (...results: AsyncResult[]): Promise<unknown[]> =>
   Promise.all(results.map((each) => each.get({ timeout: 60 })));
 
 async function block(task: string, name = 'blocks', key = 'a'): Promise<() => void> {
-  gates.set(name, deferred());
+  gates.set(name, Promise.withResolvers());
   await send(task, name, key);
   await until(`${name} to run`, () => ran.includes(name));
   return () => gates.get(name)?.resolve(undefined);
@@ -270,7 +269,7 @@ test.each<[string, string, number, Settings]>([
     await start(concurrency, settings);
     const release = await block('plain');
     const first = await waiting(call(task, 'call 0', 'key 0'));
-    gates.set('behind', deferred());
+    gates.set('behind', Promise.withResolvers());
     await waiting(send(task, 'behind', 'other'));
     await call(task, 'call 1', 'key 1');
     release();

@@ -2,7 +2,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Celeriac, type AsyncResult, type SendOptions } from '../../../../src/index.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
-import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import type { Worker } from '../../../../src/app/worker.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
@@ -18,13 +17,13 @@ let redis: RedisPort;
 let client: Celeriac;
 let worker: Worker;
 let ran: string[];
-let release: Deferred<undefined>;
+let release: PromiseWithResolvers<undefined>;
 
 beforeEach(async () => {
   url = server.freshDb();
   redis = testPort(url);
   client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
-  [ran, release] = [[], deferred()];
+  [ran, release] = [[], Promise.withResolvers()];
   const app = new Celeriac('test', { brokerUrl: url, resultBackend: url });
   app.configure({ logger: keepingLogger() });
   const run = async (name: string, _key: string): Promise<string> => {

@@ -9,7 +9,6 @@ import {
   restoreLimits,
 } from '../../../../src/features/admission/limits/limit-config.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { openLines, stand } from '../../../support/lines.ts';
@@ -90,7 +89,7 @@ test('a worker declares strictRate for its tasks and its queues', async () => {
 test("a worker sorts the tasks that wait for a limit by their messages' priorities", async () => {
   const app = autoClose(new Celeriac('limited', { brokerUrl: server.freshDb() }));
   app.configure({ logger: keepingLogger() });
-  const [ran, release] = [[] as number[], deferred<undefined>()];
+  const [ran, release] = [[] as number[], Promise.withResolvers<undefined>()];
   const note = app.task('note', { limits: { concurrency: 1 } }, (n: number) => (ran.push(n), release.promise));
   autoClose(await startTestWorker(app, { concurrency: 2 }));
   for (const [i, priority] of [9, 9, 3, 0].entries()) {

@@ -3,7 +3,6 @@ import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Redis } from 'ioredis';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac, chain } from '../../../../src/index.ts';
-import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import type { Worker } from '../../../../src/app/worker.ts';
 import { autoClose } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
@@ -16,7 +15,7 @@ const url = server.freshDb();
 let worker: Worker;
 let starts: string[];
 let peak: number;
-let release: Deferred<undefined>;
+let release: PromiseWithResolvers<undefined>;
 const log: string[] = [];
 const running = new Map<string, number>();
 
@@ -44,7 +43,7 @@ beforeAll(async () => {
   await worker.start();
 });
 beforeEach(() => {
-  [starts, peak, release] = [[], 0, deferred()];
+  [starts, peak, release] = [[], 0, Promise.withResolvers()];
 });
 
 const pairs = (...items: string[]): [string, string][] => items.map((item) => [item.charAt(0), item]);

@@ -1,6 +1,5 @@
 /** Calls whose key is missing, partial or no short text stay within their limit, and apart from other keys. */
 import { expect, test } from '@jest/globals';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { onCleanup } from '../../../support/cleanup.ts';
 import { useRedis } from '../../../support/fixture.ts';
 import { openShop, resultOf } from '../../../support/shop.ts';
@@ -14,7 +13,7 @@ const LONG = 'x'.repeat(300);
 async function open(options: object, settings = {}) {
   const { app, lines } = openShop(server.freshDb(), settings);
   const started: number[] = [];
-  const gate = deferred<null>();
+  const gate = Promise.withResolvers<null>();
   const task = app.task('work', options, async (label: number, _account: unknown = null, _region: unknown = null) => {
     started.push(label);
     await gate.promise;

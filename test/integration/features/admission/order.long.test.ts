@@ -9,7 +9,6 @@ import { DROP_WAIT_LISTS, PARK } from '../../../../src/broker/holding/scripts.ts
 import { Celeriac, JobManager, type AsyncResult } from '../../../../src/index.ts';
 import { ADMIT, START_WAITING } from '../../../../src/features/admission/limits/scripts.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
-import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import type { Worker, WorkerOptions } from '../../../../src/app/worker.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
@@ -27,7 +26,7 @@ let proxy: Proxy;
 let client: Celeriac;
 let workers: Worker[];
 let starts: string[];
-let gates: Map<string, Deferred<undefined>>;
+let gates: Map<string, PromiseWithResolvers<undefined>>;
 
 beforeEach(async () => {
   url = server.freshDb();
@@ -93,7 +92,7 @@ const send = (task: string, label: string, ...rest: string[]): Promise<AsyncResu
     args: [label, ...(rest.length === 0 && task !== 'plain' && task !== 'slow' ? ['d'] : rest)],
   });
 const close = (label: string): (() => void) => {
-  gates.set(label, deferred());
+  gates.set(label, Promise.withResolvers());
   return () => gates.get(label)?.resolve(undefined);
 };
 const untilStarts = (count: number): Promise<void> => until(`${count} starts`, () => starts.length >= count);

@@ -15,7 +15,6 @@ import type { AnySignature } from '../../../../src/canvas/signature.ts';
 import type { PlaceSettings } from '../../../../src/broker/places/place.ts';
 import { Uniques } from '../../../../src/features/admission/unique/uniques.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
-import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { until } from '../../../support/until.ts';
@@ -29,7 +28,7 @@ const server = useRedis();
 let app: Celeriac;
 let manager: JobManager;
 let runs: string[] = [];
-const gates = new Map<string, Deferred<undefined>>();
+const gates = new Map<string, PromiseWithResolvers<undefined>>();
 /** The action that a run performs after its gate opens, keyed by its note. Each action is used once. */
 const actions = new Map<string, (task: TaskContext) => unknown>();
 /** Each test has its own key, because Redis remembers the last holder. */
@@ -80,7 +79,7 @@ const send = (task: string, note: string, options = {}) => call(task, note).appl
 const outcome = (sent: AsyncResult): Promise<unknown> =>
   sent.get({ timeout: 60 }).catch((error: unknown) => (error as Error).message.replace(/^Error: /u, ''));
 const close = (...notes: string[]): void => {
-  for (const note of notes) gates.set(note, deferred());
+  for (const note of notes) gates.set(note, Promise.withResolvers());
 };
 const open = (note: string): void => gates.get(note)?.resolve(undefined);
 const started = (note: string): Promise<unknown> => until(`${note} to start`, () => runs.includes(note));

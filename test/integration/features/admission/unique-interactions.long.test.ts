@@ -5,7 +5,6 @@ import { Celeriac, chain, chord, group, JobManager, type AsyncResult } from '../
 import { changeCrashes, addCrash } from '../../../../src/protocol/crashes.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { makeDue } from '../../../support/time-passes.ts';
@@ -22,7 +21,7 @@ let stranger: Celeriac;
 let manager: JobManager;
 let runs: string[] = [];
 /** A run whose note begins with "slow" ends when this resolves. */
-let gate = deferred<undefined>();
+let gate = Promise.withResolvers<undefined>();
 
 async function work(note: string): Promise<string> {
   runs.push(note);
@@ -69,7 +68,7 @@ afterEach(async () => {
     const left = (await redis.command('KEYS', `${keys.own}*-unique:*`)) as string[];
     return left.length === 0 && (await redis.command('EXISTS', admissionKeys.uniques(keys), keys.unacked)) === 0;
   });
-  [runs, gate] = [[], deferred()];
+  [runs, gate] = [[], Promise.withResolvers()];
 });
 
 const send = (task: string, key: string, note: string, options = {}): Promise<AsyncResult<string>> =>
@@ -229,7 +228,7 @@ test.each(MODES)(
     await manager.pauseJob(id);
     gate.resolve(undefined);
     await until('the pause', async () => (await manager.getJob(id)).status === 'paused');
-    gate = deferred();
+    gate = Promise.withResolvers();
     const other = await send(`job.${mode}`, 'shop', 'slow other');
     await started('slow other');
     // Resume it like a Python manager, which sends no arguments and therefore no key.

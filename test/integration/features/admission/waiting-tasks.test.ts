@@ -2,7 +2,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { Celeriac } from '../../../../src/index.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { envelope } from '../../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
@@ -25,7 +24,7 @@ function open(celeriacRecoveryInterval = 600): Celeriac {
 
 /** Starts a worker that fetches nothing until the returned function is called. */
 async function startBusyWorker(app: Celeriac): Promise<() => void> {
-  const [started, end] = [deferred<null>(), deferred<null>()];
+  const [started, end] = [Promise.withResolvers<null>(), Promise.withResolvers<null>()];
   const busy = app.task('busy', { acksLate: true }, () => {
     started.resolve(null);
     return end.promise;
@@ -55,7 +54,7 @@ test('why says that a limited task waits for a token of its rateLimit', async ()
 });
 
 test('a worker that started without limits runs a task that another worker has left in a wait list', async () => {
-  const [limiting, plain, first] = [open(), open(0.2), deferred<null>()];
+  const [limiting, plain, first] = [open(), open(0.2), Promise.withResolvers<null>()];
   plain.task('work', () => 'plain');
   const work = limiting.task('work', { limits: { concurrency: 1 } }, () => first.promise);
   const release = await startBusyWorker(plain);

@@ -3,7 +3,6 @@ import { beforeAll, expect, test as unscopedTest } from '@jest/globals';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { z } from 'zod';
 import { Celeriac, chord, findCurrentTask, xmap, type AsyncResult } from '../../../../src/index.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { until } from '../../../support/until.ts';
@@ -35,7 +34,7 @@ const flaky = app.batch(
   (calls: [failures: number][], { requests }) =>
     requests.map(({ retries }, i) => (retries < Number(calls[i]) ? new RangeError('not yet') : retries)),
 );
-const gate = deferred<null>();
+const gate = Promise.withResolvers<null>();
 const gated = app.batch('gated', { ...PAIRS, acksLate: true }, async (calls: [][], { signal }) => {
   await gate.promise;
   return calls.map(() => signal.aborted);

@@ -3,7 +3,6 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { Celeriac, type JobManager, type TaskContext } from '../../../../src/index.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../../support/job-api.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
@@ -185,7 +184,7 @@ describe('a replay', () => {
     ['the same code', 2],
     ['a deploy that reports less', 1],
   ])('with %s stores only its latest state', async (_, reports) => {
-    const [isBusy, release] = [deferred(), deferred()];
+    const [isBusy, release] = [Promise.withResolvers(), Promise.withResolvers()];
     onCleanup(() => release.resolve(undefined));
     const staged =
       (count: number): Handler =>

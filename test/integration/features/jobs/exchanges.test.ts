@@ -19,7 +19,6 @@ import {
 import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { markRedelivered } from '../../../../src/protocol/redelivery.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { startLockstep } from '../../../support/lockstep.ts';
@@ -176,7 +175,7 @@ test('a first run reads its journal if a value has come before it', async () => 
 });
 
 test('a step shows as running while its function waits, and its result is stored before the handler gets it', async () => {
-  const [release, seen] = [deferred(), [] as unknown[]];
+  const [release, seen] = [Promise.withResolvers(), [] as unknown[]];
   await start(async (task) => {
     await task.step('a', () => 1);
     seen.push(await task.step('b', () => release.promise.then(() => 2)));
@@ -194,7 +193,7 @@ test('a step shows as running while its function waits, and its result is stored
 });
 
 test("a late record of a step's start does not replace that of its end", async () => {
-  const release = deferred();
+  const release = Promise.withResolvers();
   let late: readonly string[] = [];
   proxy.fail((command) => late.length === 0 && announces('b')(command) && (late = command).length > 0);
   await start(async (task) => {

@@ -6,7 +6,6 @@ import { jobKeys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac } from '../../../../src/index.ts';
 import { setHeader } from '../../../../src/protocol/set-header.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { RESUMES_HEADER } from '../../../../src/protocol/job-message.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
@@ -42,7 +41,7 @@ async function start(options: object, run = (): unknown => 1): Promise<Worker> {
 
 /** Starts a task, stops its worker, and takes the requeued message out of the queue. */
 async function interrupted(options: object): Promise<string> {
-  const started = deferred<undefined>();
+  const started = Promise.withResolvers<undefined>();
   const worker = await start(options, () => new Promise(() => started.resolve(undefined)));
   await client.sendTask('work', { taskId: 'id', expires: 3600 });
   await started.promise;
@@ -74,7 +73,7 @@ test.each([
 
 test('an interrupted job does not expire while it waits for a limit', async () => {
   const message = await interrupted({ job: true });
-  const release = deferred<undefined>();
+  const release = Promise.withResolvers<undefined>();
   await client.sendTask('work');
   await redis.command('LPUSH', 'celery', setHeader(message, 'expires', PAST));
   await start({ job: true, limits: { concurrency: 1 } }, () => release.promise);

@@ -7,7 +7,6 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Celeriac, chain, chord, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { Renewals } from '../../../../src/features/jobs/upkeep/renewals.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { seededRandom, type Random } from '../../../support/random.ts';
@@ -169,7 +168,7 @@ test(`a long hold-up changes neither outcomes nor effects, and leaves no keys (s
   }));
   const groups = PLAYS.map(({ hold, seconds }) => {
     const queue = `${hold}-${seconds}`;
-    const released = deferred<null>();
+    const released = Promise.withResolvers<null>();
     let blockers = 0;
     const options = { ...JOB, queue, ...(hold === 'limit' && { limits: { concurrency: FORMS.length } }) };
     const job = app.task(queue, options, (task, name: string, program: Program | null) => {

@@ -8,7 +8,6 @@ import { readBlockedCalls } from '../../../../src/operations/health/reading/bloc
 import { fleetPortsOf } from '../../../../src/operations/health/reading/ports.ts';
 import { runTask } from '../../../../src/testing/run-task.ts';
 import type { RevokedPayload } from '../../../../src/types.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { tempFolder } from '../../../support/cleanup.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { untilRecording } from '../../../support/history.ts';
@@ -141,7 +140,7 @@ test('taskRevoked is sent once with the arguments and the reason, wherever a job
   const receiver = ({ request, reason }: RevokedPayload) => void seen.push(`${request.args.join()} ${reason}`);
   signals.taskRevoked.connect(receiver);
   onCleanup(() => void signals.taskRevoked.disconnect(receiver));
-  const running = deferred<undefined>();
+  const running = Promise.withResolvers<undefined>();
   app.task('hold', { ...JOB, unique: { by: 'seat' } }, async (task, seat: string) => {
     if (seat !== 'running') return task.sleep('hold', 600);
     running.resolve(undefined);
@@ -210,7 +209,7 @@ test('waitFor throws without a Redis result backend, except under runTask', asyn
   const resultBackend = `db+sqlite:///${join(tempFolder(), 'results.db')}`;
   const plain = autoClose(new Celeriac('plain', { brokerUrl: url, resultBackend }));
   plain.configure({ logger: keepingLogger([]) });
-  const failure = deferred<unknown>();
+  const failure = Promise.withResolvers<unknown>();
   const job = plain.task('approve', JOB, (task) =>
     task.waitFor('approval').catch((error: unknown) => failure.resolve(error)),
   );

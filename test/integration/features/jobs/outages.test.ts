@@ -3,7 +3,6 @@ import { expect, test } from '@jest/globals';
 import { PROGRESS } from '../../../../src/backend/redis/scripts.ts';
 import { RECORDED_UNIQUE } from '../../../../src/features/admission/unique/scripts.ts';
 import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
@@ -31,7 +30,7 @@ async function startJob(handler: (task: TaskContext, gate: () => Promise<void>) 
   const url = server.freshDb();
   const [proxy, lines] = [await Proxy.start(url), [] as string[]];
   const [app, client] = [appOn(proxy.url, lines), appOn(url)];
-  const [reached, opened] = [deferred<undefined>(), deferred<undefined>()];
+  const [reached, opened] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
   const gate = (): Promise<void> => (reached.resolve(undefined), opened.promise);
   app.task('job', { bind: true, job: true, ...options }, (task) => handler(task, gate));
   const worker = testWorker(app);
@@ -92,7 +91,7 @@ test('task.throttle inside run() waits while Redis refuses writes', async () => 
 });
 
 test('an abort ends the wait for Redis', async () => {
-  const thrown = deferred<unknown>();
+  const thrown = Promise.withResolvers<unknown>();
   const { proxy, openGate } = await startJob(
     async (task, gate) => {
       await gate();
@@ -141,7 +140,7 @@ test('a result that was stuck in the network does not replace that of the run th
     return payment;
   };
   const { url, proxy, client, result, openGate } = await startJob(charge('a'));
-  const stuck = deferred<readonly string[]>();
+  const stuck = Promise.withResolvers<readonly string[]>();
   const isResult = (command: readonly string[]): boolean => command.includes('celeriac:result:charge');
   const holding = proxy.hold('command', (command) => isResult(command) && (stuck.resolve(command), true));
   openGate();

@@ -9,7 +9,6 @@ import { JobFinalizer } from '../../../../src/manager/endings.ts';
 import { messageOf } from '../../../../src/manager/sending.ts';
 import { entryText } from '../../../../src/protocol/redelivery.ts';
 import { WholeFloat } from '../../../../src/protocol/values/python-number.ts';
-import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { shelve } from '../../../support/job-writes.ts';
 import { calls, named, Proxy, type Matcher } from '../../../support/proxy.ts';
@@ -122,7 +121,7 @@ test('a pause waits for the replicas', async () => {
 
 test('a worker that has lost its lease does not shelve the job that another worker runs', async () => {
   const proxy = await Proxy.start(url);
-  const finish: Deferred<void> = deferred();
+  const finish: PromiseWithResolvers<void> = Promise.withResolvers();
   const starts: string[] = [];
   const run = async (task: TaskContext): Promise<string> => {
     if (starts.push('start') === 1) await manager.pauseJob(ID);

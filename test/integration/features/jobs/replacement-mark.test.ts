@@ -7,7 +7,6 @@ import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Broadcast, Celeriac, chain, chord, currentTask, group, JobManager, signals } from '../../../../src/index.ts';
 import type { Signature, TaskContext } from '../../../../src/index.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
@@ -59,7 +58,7 @@ async function start(handler: Handler, options = {}, settings = {}) {
 
 /** Runs the job on a worker that is cut off for good once `task.replace` has ended, and lets another one recover it. */
 async function dieAfterReplacing(replacement: () => Signature, options = {}, call = {}): Promise<void> {
-  const [proxy, sent] = [await Proxy.start(url), deferred<undefined>()];
+  const [proxy, sent] = [await Proxy.start(url), Promise.withResolvers<undefined>()];
   const replaces: Handler = (task) => task.replace(replacement());
   const dies: Handler = (task) =>
     replaces(task).finally(() => {
@@ -131,7 +130,7 @@ describe.each(SHAPES)('a job that replaces itself with %s', (_, shape) => {
 
 describe('a job does not start over', () => {
   test('if a cold stop makes its cleanup throw', async () => {
-    const [sent, ended] = [deferred<undefined>(), deferred<undefined>()];
+    const [sent, ended] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
     const cleanUp = async ({ signal }: TaskContext): Promise<void> => {
       sent.resolve(undefined);
       await once(signal, 'abort');
@@ -198,7 +197,7 @@ test('a job whose retry is purged fails as lost, also if its old message was rec
 });
 
 test('a job sends no replacement and leaves no mark if a terminate ends it while it records that send', async () => {
-  const [proxy, ended] = [await Proxy.start(url), deferred<undefined>()];
+  const [proxy, ended] = [await Proxy.start(url), Promise.withResolvers<undefined>()];
   const replaces: Handler = (task) => task.replace(later('ship')).finally(() => ended.resolve(undefined));
   await start(replaces, {}, { resultBackend: proxy.url, celeriacTerminateGrace: 0 });
   const recording = proxy.hold('reply', (command) => command.includes('replacing'));
@@ -247,7 +246,7 @@ describe('the mark suppresses no', () => {
 
   test("worker's replacement of a broadcast", async () => {
     const settings = { taskQueues: ['celery', new Broadcast('everybody')] };
-    const [first, second] = [deferred<undefined>(), deferred<undefined>()];
+    const [first, second] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
     onCleanup(() => second.resolve(undefined));
     // The first worker has not acknowledged its message when the second one sends.
     await start(

@@ -4,7 +4,6 @@ import { READ } from '../../../../src/features/jobs/store/access/scripts.ts';
 import { STANDARD_KEYS } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, chain, chord, JobManager } from '../../../../src/index.ts';
 import { startTestWorker } from '../../../../src/testing/index.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
@@ -20,7 +19,7 @@ test('a revoked job fails its chord after the grace period, even if all worker s
     new Celeriac('revoked-job', { brokerUrl: url, resultBackend: url, workerPrefetchMultiplier: 1 }),
   );
   app.configure({ logger: keepingLogger([]) });
-  const [started, end] = [deferred<undefined>(), deferred<undefined>()];
+  const [started, end] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
   const job = app.task('job', { job: true }, () => 1);
   const body = app.task('body', (results: unknown) => results);
   const slow = app.task('slow', { acksLate: true }, () => {
@@ -61,7 +60,7 @@ test('revoking a paused job also revokes the task for which its step waits', asy
 async function twoWorkers() {
   const url = redis.freshDb();
   const lines: string[] = [];
-  const running = deferred<undefined>();
+  const running = Promise.withResolvers<undefined>();
   const open = (): Celeriac => {
     const app = autoClose(new Celeriac('revoked-job', { brokerUrl: url, resultBackend: url }));
     app.configure({ logger: keepingLogger(lines) });
@@ -257,7 +256,7 @@ describe('a running job that is revoked, and then has only waits left', () => {
   async function revokedInStep({ isPause }: { isPause: boolean }) {
     const url = redis.freshDb();
     const [proxy, port, lines] = [await Proxy.start(url), testPort(url), [] as string[]];
-    const stepEnd = deferred<undefined>();
+    const stepEnd = Promise.withResolvers<undefined>();
     let stepRuns = 0;
     const open = (resultBackend: string): Celeriac => {
       const own = autoClose(new Celeriac('revoked-job', { brokerUrl: url, resultBackend }));

@@ -2,7 +2,6 @@
 import { expect, test } from '@jest/globals';
 import { END } from '../../../../src/features/jobs/store/access/transition-scripts.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { testPort } from '../../../support/channel.ts';
 import { onCleanup, useRedis } from '../../../support/fixture.ts';
 import { snapshot } from '../../../support/lost-writes.ts';
@@ -16,7 +15,7 @@ const server = useRedis();
 async function open(settings = {}) {
   const url = server.freshDb();
   const proxy = await Proxy.start(url);
-  const [redis, gate] = [testPort(url), deferred<undefined>()];
+  const [redis, gate] = [testPort(url), Promise.withResolvers<undefined>()];
   const [worker, client] = [openShop(proxy.url, settings), openShop(url, settings)];
   const start = async (): Promise<void> => {
     await worker.start();
@@ -63,7 +62,7 @@ test('an error that an earlier call has stored does not hide the end of a call t
 
 test('a new call under the id of a job that has ignored its result is running', async () => {
   const { app, jobs, gate, ofWorker, start, ended } = await open({ task_ignore_result: true });
-  const again = deferred<undefined>();
+  const again = Promise.withResolvers<undefined>();
   ofWorker.task('job', { bind: true, job: true }, async (task, fails: boolean) => {
     await task.progress(1, 2);
     await task.checkpoint.save({ next: 1 });

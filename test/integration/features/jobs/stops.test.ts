@@ -4,7 +4,6 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { chain, chord, Pause, signals, type TaskContext } from '../../../../src/index.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { onCleanup } from '../../../support/cleanup.ts';
 import { useRedis } from '../../../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../../../support/processes.ts';
@@ -111,7 +110,7 @@ describe('a handler that returns', () => {
 
   test('after a plain revoke succeeds', async () => {
     const task = shop.app.task('revoked', { bind: true }, ({ request }) => revoke(request.id).then(() => 'whole'));
-    const succeeded = deferred<string>();
+    const succeeded = Promise.withResolvers<string>();
     const next = shop.app.task('next', (result: string) => succeeded.resolve(result));
     await shop.start();
     await task.applyAsync({ link: next.s() });

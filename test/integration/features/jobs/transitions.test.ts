@@ -10,7 +10,6 @@ import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/forma
 import { FINAL_STATUSES } from '../../../../src/features/jobs/store/format/status.ts';
 import { SET_RUN_FIELDS } from '../../../../src/features/jobs/store/access/transition-scripts.ts';
 import { Celeriac, JobConflictError, JobManager, type Job, type JobStatus } from '../../../../src/index.ts';
-import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { calls, Proxy, type Matcher } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
@@ -83,8 +82,8 @@ class Trial {
   readonly stage: Stage;
   readonly rows: string[] = [];
   /** The job stops at these gates until they are opened, so that it cannot end by chance. */
-  readonly first: Deferred<void> = deferred();
-  readonly last: Deferred<void> = deferred();
+  readonly first: PromiseWithResolvers<void> = Promise.withResolvers();
+  readonly last: PromiseWithResolvers<void> = Promise.withResolvers();
   readonly ids = new Set<string>([this.id]);
   readonly accepted: Action[] = [];
   readonly cancelled: string[] = [];
@@ -315,7 +314,7 @@ async function interrupt(transition: Transition, index: number, action: Action):
   let acting: Promise<boolean>;
   try {
     ({ status } = await manager.getJob(trial.id));
-    const waits: Deferred<void> = deferred();
+    const waits: PromiseWithResolvers<void> = Promise.withResolvers();
     let reads = 0;
     onRead = () => {
       if ((reads += 1) === READS_WHILE_WAITING) waits.resolve();

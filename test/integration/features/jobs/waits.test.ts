@@ -16,7 +16,6 @@ import {
 import { SUSPEND } from '../../../../src/broker/holding/scripts.ts';
 import { WAIT } from '../../../../src/features/jobs/store/access/scripts.ts';
 import { runTask } from '../../../../src/testing/run-task.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../../support/job-api.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
@@ -118,7 +117,7 @@ describe('a suspended job', () => {
     const job = app.task('job', JOB, (task) =>
       task.waitFor('ok', { timeout: 3600 }).catch(async () => `timed out, then ${String(await task.waitFor('ok'))}`),
     );
-    const [hasStarted, release] = [deferred(), deferred()];
+    const [hasStarted, release] = [Promise.withResolvers(), Promise.withResolvers()];
     const blocker = app.task('blocker', () => {
       hasStarted.resolve(undefined);
       return release.promise;
@@ -282,7 +281,7 @@ describe('a cached task that has begun its steps', () => {
   });
 
   test('runs the rest after a redelivery, although another call has filled the cache', async () => {
-    const isHanging = deferred<null>();
+    const isHanging = Promise.withResolvers<null>();
     const hang = ({ signal }: TaskContext) =>
       new Promise((_, reject) => {
         signal.addEventListener('abort', () => reject(signal.reason as Error));
@@ -474,7 +473,7 @@ describe('a child', () => {
   });
 
   test('does not let its running parent go on if the revoke of the cancelled parent is lost', async () => {
-    const [child, release] = [approval(), deferred()];
+    const [child, release] = [approval(), Promise.withResolvers()];
     const parent = app.task('parent', JOB, (task) =>
       Promise.all([
         task.call('child', child.s()).catch(() => release.resolve(undefined)),
@@ -494,7 +493,7 @@ describe('a child', () => {
   });
 
   test('is not cancelled with a parent that has only joined it', async () => {
-    const release = deferred<string>();
+    const release = Promise.withResolvers<string>();
     const shared = app.task('shared', { job: true, unique: { onDuplicate: 'join' } }, () => release.promise);
     const parent = app.task('parent', JOB, (task) => task.call('shared', shared.s()));
     await work(3);

@@ -1,20 +1,19 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { ListPoller } from '../../../../src/broker/fetching/list-poller.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
-import { deferred, type Deferred } from '../../../../src/util/async/deferred.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 
 beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
 
 test('polling queue lists sends one Redis query at a time, and stops once it finds a message', async () => {
-  const answers = [deferred<unknown>(), deferred<unknown>()];
+  const answers = [Promise.withResolvers<unknown>(), Promise.withResolvers<unknown>()];
   const asked: unknown[] = [];
   const command = (...words: unknown[]): Promise<unknown> => {
     asked.push(words);
     return (answers[asked.length - 1] as (typeof answers)[0]).promise;
   };
-  const wait: Deferred<void> = deferred();
+  const wait: PromiseWithResolvers<void> = Promise.withResolvers();
   const onFound = jest.fn(() => wait.resolve());
   const redis = { isReady: true, command } as unknown as RedisPort;
   const looking = new ListPoller({ redis, logger: keepingLogger(), onFound }).during(wait.promise, ['a', 'b']);

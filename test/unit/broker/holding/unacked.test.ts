@@ -5,7 +5,6 @@ import { Unacked } from '../../../../src/broker/holding/unacked.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { Claim } from '../../../../src/broker/holding/claim.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 
 function unackedWith(run: () => Promise<unknown>, onParked: () => void = () => undefined): Unacked {
   return new Unacked({
@@ -38,7 +37,7 @@ test('the count of messages being stored until their ETA also drops if storing f
 });
 
 test('the ack of a message from a blocking pop does not overtake an ack that is still in its batch', async () => {
-  const [sent, reply] = [deferred<true>(), deferred<unknown>()];
+  const [sent, reply] = [Promise.withResolvers<true>(), Promise.withResolvers<unknown>()];
   const unacked = unackedWith(() => (sent.resolve(true), reply.promise));
   const claim = new Claim(unacked, 'second');
   const order: string[] = [];

@@ -7,7 +7,6 @@ import { abortRun, plainRevoke } from '../../../../src/tasks/context/abort-run.t
 import { RunController } from '../../../../src/tasks/context/run-controller.ts';
 import { createRequest } from '../../../../src/tasks/outcome/request.ts';
 import { runTask } from '../../../../src/testing/index.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { bench } from '../../tasks/runtime.ts';
 
 let stopping = new AbortController();
@@ -101,7 +100,7 @@ test('a revoke without terminate stops a member before and during its wait, but 
 });
 
 test("the handler's signal aborts with the last member's, and each member fails with its own reason", async () => {
-  const [a, b, gate] = [new AbortController(), new AbortController(), deferred<null>()];
+  const [a, b, gate] = [new AbortController(), new AbortController(), Promise.withResolvers<null>()];
   let shared: AbortSignal | undefined;
   const add = pairs(async (_, { signal }) => {
     shared = signal;

@@ -2,10 +2,9 @@ import { expect, test } from '@jest/globals';
 import { RedisReplyError } from '../../../../src/errors.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
 import { outlastingWriteStops } from '../../../../src/redis/connection/write-stops.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 
 test('scripts keep their order if one is refused after a later one has begun to wait', async () => {
-  const [first, second] = [deferred<undefined>(), deferred<undefined>()];
+  const [first, second] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
   const replies = [first.promise, second.promise];
   const written: string[] = [];
   const run = (_script: unknown, keys: string[]) => replies.shift() ?? Promise.resolve(written.push(...keys));

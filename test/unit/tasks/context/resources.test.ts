@@ -5,7 +5,6 @@ import type { TaskContext } from '../../../../src/tasks/context/context.ts';
 import { Ignore } from '../../../../src/tasks/outcome/predicates.ts';
 import { defineResource, type Resource } from '../../../../src/tasks/context/resources.ts';
 import { callDirectly, runTask } from '../../../../src/tasks/trace.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { bench } from '../runtime.ts';
 
 /** Returns a resource that logs each lifecycle step. The steps in `bad` throw. */
@@ -150,7 +149,7 @@ describe('a task resource', () => {
 
   test('is released at the hard time limit, while the handler is still running', async () => {
     const log: string[] = [];
-    const [opened, givenBack] = [deferred<undefined>(), deferred<undefined>()];
+    const [opened, givenBack] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
     const { definition, context } = bench(
       async (task: TaskContext) => {
         await task.resource(traced(log));

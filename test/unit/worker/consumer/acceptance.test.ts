@@ -1,6 +1,5 @@
 import { expect, test } from '@jest/globals';
 import { resolveConfig } from '../../../../src/config/config.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { Acceptance, type AcceptancePorts } from '../../../../src/worker/consumer/acceptance.ts';
 import { WorkerState } from '../../../../src/worker/request/state.ts';
 import { fakePool } from '../fake-pool.ts';
@@ -12,7 +11,7 @@ test.each([false, true])(
     const settings = { workerDeduplicateSuccessfulTasks };
     const { request } = makeRequest({ options: { acksLate: true }, settings });
     Object.assign(request.envelope.properties['delivery_info'] as object, { redelivered: true });
-    const sent = deferred<true>();
+    const sent = Promise.withResolvers<true>();
     request.delivery.revealing = sent.promise;
     const state = new WorkerState(resolveConfig({}));
     const ports = {

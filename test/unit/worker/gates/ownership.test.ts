@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { Outcome } from '../../../../src/tasks/outcome/outcome.ts';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { Ownership, type OwnershipPorts } from '../../../../src/worker/gates/ownership.ts';
 import { endHold } from '../../../../src/worker/settling/end-hold.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
@@ -20,7 +19,7 @@ function setUp() {
   const stopping = new AbortController();
   const command = jest.fn((_name: string): Promise<unknown> => Promise.resolve('PONG'));
   // It never ends, as in an outage.
-  const requeue = jest.fn((_deliveries: unknown) => deferred<number>().promise);
+  const requeue = jest.fn((_deliveries: unknown) => Promise.withResolvers<number>().promise);
   const channel = {
     membership: facts,
     hasLost: () => facts.hasLost,
@@ -107,7 +106,7 @@ describe('an outcome', () => {
 
   test('that is a failure waits for the broker under a valid lease, and is dropped after a takeover', async () => {
     const { ownership, facts, request, command } = setUp();
-    const reply = deferred<unknown>();
+    const reply = Promise.withResolvers<unknown>();
     command.mockReturnValue(reply.promise);
     const checking = ownership.beforeOutcome(request, FAILURE);
     await aSecond();

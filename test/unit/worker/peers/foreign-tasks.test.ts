@@ -1,6 +1,5 @@
 /** When a task that no worker has is rejected. */
 import { expect, test } from '@jest/globals';
-import { deferred } from '../../../../src/util/async/deferred.ts';
 import { ForeignTasks, type ForeignTasksOptions } from '../../../../src/worker/peers/foreign-tasks.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 
@@ -9,7 +8,11 @@ test.each([
   ['rejects nothing if the connection is lost meanwhile', [Infinity], false],
   ['rejects nothing if the worker reconnects meanwhile, even after the new grace period', [Infinity, 0], false],
 ])('a query that finds no worker for a task %s', async (_title, graces, isRejected) => {
-  const [asked, answered, checked] = [deferred<undefined>(), deferred<undefined>(), deferred<undefined>()];
+  const [asked, answered, checked] = [
+    Promise.withResolvers<undefined>(),
+    Promise.withResolvers<undefined>(),
+    Promise.withResolvers<undefined>(),
+  ];
   const stop = new AbortController();
   const skipped = new Set<string>();
   const skippedTasks = {

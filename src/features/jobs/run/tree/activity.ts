@@ -3,7 +3,6 @@
  * see plain asynchronous code, so a node counts as waiting as soon as the nodes below it do.
  */
 import type { WaitingStep } from '../../../../protocol/waits.ts';
-import { deferred, type Deferred } from '../../../../util/async/deferred.ts';
 import { Observed, ObservedPastCatch } from '../../../../util/async/observed.ts';
 
 /** `source` is the part of a loop that reads its items. */
@@ -17,7 +16,7 @@ export type AbandonReason = 'suspended' | 'returned' | 'thrown';
 
 interface Tree {
   readonly onChange: () => void;
-  nextChange?: Deferred<void> | undefined;
+  nextChange?: PromiseWithResolvers<void> | undefined;
 }
 
 /** Most nodes never get a child, and share this set until they do. */
@@ -191,7 +190,7 @@ export class Activity {
 
   async #until(isReached: () => boolean): Promise<void> {
     while (!isReached()) {
-      await (this.#tree.nextChange ??= deferred()).promise;
+      await (this.#tree.nextChange ??= Promise.withResolvers()).promise;
       // Lets the code after a step start its next one.
       await new Promise(setImmediate);
     }

@@ -103,8 +103,7 @@ export class ChildCalls {
   get #author(): string {
     const { task: definition } = partsOf(this.#task);
     const { id, retries } = this.#task.request;
-    const load = loadIds.get(definition) ?? randomUUID();
-    loadIds.set(definition, load);
+    const load = loadIds.getOrInsertComputed(definition, () => randomUUID());
     return createHash('sha256').update(`${load} ${id} ${retries}`).digest('base64url').slice(0, 8);
   }
 

@@ -3,7 +3,6 @@ import { MemoryKeyValue } from '../../../../../src/backend/key-value.ts';
 import type { ProgressValues } from '../../../../../src/backend/progress.ts';
 import { Progress } from '../../../../../src/features/jobs/store/journal/call-progress.ts';
 import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/format/keys.ts';
-import { deferred } from '../../../../../src/util/async/deferred.ts';
 
 test('a write does not overtake one that still waits for its call', async () => {
   const values = new MemoryKeyValue();
@@ -40,7 +39,7 @@ test.each([
 
 test('a write whose reply comes after that of a later repeat is repeated too', async () => {
   const applied: string[] = [];
-  const [first, third] = [deferred<undefined>(), deferred<undefined>()];
+  const [first, third] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
   const values: ProgressValues = {
     async progress(_address, action) {
       const text = action.kind === 'write' ? action.checkpoint : '';

@@ -8,7 +8,6 @@ import type { JobStart, StartResult } from '../../../../../src/features/jobs/sto
 import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/format/keys.ts';
 import { JobGate, type JobGatePorts } from '../../../../../src/features/jobs/worker/job-gate.ts';
 import { JobRuns } from '../../../../../src/features/jobs/worker/job-runs.ts';
-import { deferred } from '../../../../../src/util/async/deferred.ts';
 import { onCleanup } from '../../../../support/cleanup.ts';
 import { keepingLogger } from '../../../../support/quiet-logger.ts';
 import { makeRequest } from '../../../worker/requests.ts';
@@ -149,7 +148,7 @@ test("a retry's start that arrives after a takeover does not take the job from i
 
 // A caller that sees the result may send the next call at once. Without the mark, that call would be dropped as a copy.
 test.each(['SUCCESS', 'FAILURE'])('a %s is stored only once Redis has confirmed the end mark', async (state) => {
-  const [confirmed, events] = [deferred<unknown>(), [] as string[]];
+  const [confirmed, events] = [Promise.withResolvers<unknown>(), [] as string[]];
   const setRunFields = async (): Promise<void> => {
     await confirmed.promise;
     events.push('mark');

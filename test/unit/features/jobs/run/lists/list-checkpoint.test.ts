@@ -5,7 +5,6 @@ import { Checkpoint } from '../../../../../../src/features/jobs/run/journal/chec
 import { ListCheckpoint } from '../../../../../../src/features/jobs/run/lists/list-checkpoint.ts';
 import { PauseChecks } from '../../../../../../src/features/jobs/run/lists/pause-checks.ts';
 import type { TaskContext } from '../../../../../../src/index.ts';
-import { deferred } from '../../../../../../src/util/async/deferred.ts';
 import { newJob } from '../runs.ts';
 
 const idsUpTo = (length: number) => Array.from({ length }, (_, at) => `row-${at}`);
@@ -36,7 +35,7 @@ test.each([
 test.each(['in the handler', 'in a step'])('a list %s goes on from its last addition after a crash', async (where) => {
   const run = newJob();
   const rows = idsUpTo(1000).map((id) => ({ id }));
-  const crashed = deferred<undefined>();
+  const crashed = Promise.withResolvers<undefined>();
   const started: number[] = [];
   const handler = (diesAt?: number) => (task: TaskContext) => {
     const each = (_row: object, at: number, state: { count: number }) => {

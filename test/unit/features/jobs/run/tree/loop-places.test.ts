@@ -6,7 +6,6 @@ import { STANDARD_KEYS as keys } from '../../../../../../src/features/jobs/store
 import { FORMAT_FIELD } from '../../../../../../src/features/jobs/store/format/journal-fields.ts';
 import { Progress } from '../../../../../../src/features/jobs/store/journal/call-progress.ts';
 import { Pause, type TaskContext } from '../../../../../../src/index.ts';
-import { deferred } from '../../../../../../src/util/async/deferred.ts';
 import { fail, newJob, upTo } from '../runs.ts';
 
 type Loop = (task: TaskContext, each: (n: number) => unknown) => Promise<unknown>;
@@ -201,7 +200,7 @@ describe('a step in the context of other code', () => {
 
   test('does not make the steps beside it repeat when it pauses', async () => {
     const run = newJob();
-    const paused = deferred();
+    const paused = Promise.withResolvers();
     const first = run((task) =>
       Promise.all([
         outside(() => task.step('slow', () => paused.promise.then(() => setImmediate(1)))),
@@ -228,7 +227,7 @@ describe('a step in the context of other code', () => {
 
   test('is not deleted with the item whose context it has', async () => {
     const run = newJob();
-    const [pool, started] = [deferred<Pool>(), deferred()];
+    const [pool, started] = [Promise.withResolvers<Pool>(), Promise.withResolvers()];
     const first = run((task) => {
       const send = () => task.step('send', () => (started.resolve(undefined), setImmediate(7)));
       const each = (n: number) =>
