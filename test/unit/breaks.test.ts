@@ -6,7 +6,7 @@ test('each line of breaks.txt leads to an upgrade step in the changelog', () => 
 });
 
 describe('the list of breaks', () => {
-  const CHANGELOG = `## 2.0.0 (unreleased)
+  const CHANGELOG = `## 3.0.0 (unreleased)
 
 ### Names
 
@@ -16,7 +16,7 @@ describe('the list of breaks', () => {
 - **\`e\` has no step.**
 - \`f\` is plain. Write \`g\`.
 
-## 1.4.6
+## 2.0.0
 
 - **\`h\` is old.** Write \`i\`.
 `;

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 
 /** The changelog's entry that has the upgrade steps. */
-const VERSION = '2.0.0';
+const VERSION = '3.0.0';
 const SEPARATOR = ' ## ';
 
 const read = (path) => readFileSync(new URL(path, import.meta.url), 'utf8');
