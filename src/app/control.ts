@@ -19,7 +19,7 @@ import { checkSelection } from '../util/values/filter.ts';
  * Remote control of workers and queues, as `app.control`.
  * @example
  * ```ts
- * import { app } from './tasks.js';
+ * import { app } from './tasks.ts';
  *
  * await app.control.pauseQueue('mails');
  * await app.control.resumeQueue('mails');

@@ -8,7 +8,7 @@ import type { Celeriac } from './app.ts';
  * @example
  * ```ts
  * import { RedBeat } from 'celeriac';
- * import { app } from './tasks.js';
+ * import { app } from './tasks.ts';
  *
  * const redbeat = new RedBeat(app);
  * await redbeat.save({ name: 'every minute', task: 'tasks.add', schedule: 60, args: [2, 2] });

@@ -57,7 +57,7 @@ export interface SignatureOptions extends SendOptions {
  * @example
  * ```ts
  * import { signature } from 'celeriac';
- * import { app } from './tasks.js';
+ * import { app } from './tasks.ts';
  *
  * const result = await signature('tasks.add', { args: [2, 2] }, app).applyAsync();
  * console.log(await result.get({ timeout: 10 })); // 4
@@ -112,7 +112,7 @@ export function maybeSignature(
  * @example
  * ```ts
  * import { chain } from 'celeriac';
- * import { add } from './tasks.js';
+ * import { add } from './tasks.ts';
  *
  * const result = await chain(add.s(2, 2), add.s(4)).applyAsync();
  * console.log(await result.get({ timeout: 10 })); // 8
@@ -137,7 +137,7 @@ export function chain(...tasks: readonly unknown[]): unknown {
  * @example
  * ```ts
  * import { group } from 'celeriac';
- * import { add } from './tasks.js';
+ * import { add } from './tasks.ts';
  *
  * const results = await group(add.s(1, 1), add.s(2, 2)).applyAsync();
  * console.log(await results.get({ timeout: 10 })); // [ 2, 4 ]
@@ -160,7 +160,7 @@ export function group(...tasks: readonly unknown[]): Group {
  * @example
  * ```ts
  * import { chord } from 'celeriac';
- * import { add, app } from './tasks.js';
+ * import { add, app } from './tasks.ts';
  *
  * const sum = app.remote<[numbers: number[]], number>('tasks.sum');
  * const result = await chord([add.s(1, 1), add.s(2, 2)], sum.s()).applyAsync();

@@ -70,7 +70,7 @@ export interface TaskPorts {
  * A registered task, as `app.task()` returns it. Use it to send calls and to make signatures.
  * @example
  * ```ts
- * import { add } from './tasks.js';
+ * import { add } from './tasks.ts';
  *
  * const result = await add.delay(2, 2);
  * console.log(await result.get({ timeout: 10 })); // 4

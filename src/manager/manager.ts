@@ -110,7 +110,7 @@ interface Components {
  * @example
  * ```ts
  * import { JobManager } from 'celeriac';
- * import { app } from './tasks.js';
+ * import { app } from './tasks.ts';
  *
  * const manager = new JobManager(app);
  * const id = await manager.createJob('tasks.add', { args: [2, 2] });

@@ -36,7 +36,7 @@ const MAX_EXAMINED = 100;
  * The state and result of one task, read from the result backend.
  * @example
  * ```ts
- * import { add, app } from './tasks.js';
+ * import { add, app } from './tasks.ts';
  *
  * const { id } = await add.delay(2, 2);
  * const result = app.asyncResult<number>(id); // the id is enough, also in another process

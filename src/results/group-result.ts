@@ -11,7 +11,7 @@ import { valueOf } from './value.ts';
  * @example
  * ```ts
  * import { group } from 'celeriac';
- * import { add } from './tasks.js';
+ * import { add } from './tasks.ts';
  *
  * const results = await group(add.s(1, 1), add.s(2, 2)).applyAsync();
  * console.log(await results.get({ timeout: 10 })); // [ 2, 4 ]

@@ -21,7 +21,7 @@ export interface RecordedCalls {
  * ```ts
  * import assert from 'node:assert/strict';
  * import { recordCalls } from 'celeriac/testing';
- * import { add, app } from './tasks.js';
+ * import { add, app } from './tasks.ts';
  *
  * const { sent, stop } = recordCalls(app);
  * await add.delay(2, 2);

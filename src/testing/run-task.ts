@@ -126,7 +126,7 @@ export interface TaskRun<Result = unknown> {
  * ```ts
  * import assert from 'node:assert/strict';
  * import { runTask } from 'celeriac/testing';
- * import { add } from './tasks.js';
+ * import { add } from './tasks.ts';
  *
  * const { outcome, result } = await runTask(add, { args: [2, 2] });
  * assert.equal(outcome.kind, 'success');

@@ -58,7 +58,7 @@ export function writeExamples(urlOf: (url: string) => string): {
   const examples = ['README.md', ...pages].flatMap((page) => {
     const name = basename(page, '.md').toLowerCase();
     mkdirSync(join(folder, name));
-    if (page !== 'README.md') writeFileSync(join(folder, name, 'tasks.ts'), "export * from '../readme/tasks.js';");
+    if (page !== 'README.md') writeFileSync(join(folder, name, 'tasks.ts'), "export * from '../readme/tasks.ts';");
     const blocks = [...readFileSync(join(root, page), 'utf8').matchAll(/^```(\w+)\n([^]*?)^```/gm)];
     const runnable = blocks.filter(([block]) => !needsNest(block));
     return runnable.map(([, language = '', code = ''], index): Example => {
@@ -71,6 +71,6 @@ export function writeExamples(urlOf: (url: string) => string): {
     });
   });
   // The guide to middleware uses the resource of the guide to tasks.
-  writeFileSync(join(folder, 'middleware', 'transaction.ts'), "export * from '../tasks/transaction.js';");
+  writeFileSync(join(folder, 'middleware', 'transaction.ts'), "export * from '../tasks/transaction.ts';");
   return { folder, examples };
 }

@@ -49,7 +49,7 @@ export interface CrontabOptions {
  * @example
  * ```ts
  * import { crontab } from 'celeriac';
- * import { add, app } from './tasks.js';
+ * import { add, app } from './tasks.ts';
  *
  * app.addPeriodicTask(crontab({ minute: 30, hour: 7, dayOfWeek: 'mon-fri' }), add.s(2, 2));
  * ```

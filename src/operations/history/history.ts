@@ -109,7 +109,7 @@ const RERUN_OPTIONS = ['args', 'kwargs', 'check', 'dryRun', 'scope'];
  * Lists past tasks and reruns failed ones, as `app.history`.
  * @example
  * ```ts
- * import { app } from './tasks.js';
+ * import { app } from './tasks.ts';
  *
  * const { tasks } = await app.history.list({ state: 'FAILURE', name: 'mails.*' });
  * for (const { id } of tasks) await app.history.rerun(id);

@@ -30,7 +30,7 @@ export interface CircuitBreaker {
  * @example
  * ```ts
  * import { circuitBreaker } from 'celeriac';
- * import { app } from './tasks.js';
+ * import { app } from './tasks.ts';
  *
  * const bank = circuitBreaker('bank');
  *

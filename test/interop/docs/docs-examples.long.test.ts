@@ -49,6 +49,7 @@ test('the TypeScript and JavaScript examples in the docs compile', () => {
     module: ts.ModuleKind.NodeNext,
     strict: true,
     noEmit: true,
+    rewriteRelativeImportExtensions: true,
     skipLibCheck: true,
     types: ['node'],
     typeRoots: [join(folder, 'node_modules', '@types')],

@@ -45,6 +45,7 @@ beforeAll(async () => {
     module: ts.ModuleKind.NodeNext,
     strict: true,
     skipLibCheck: true,
+    rewriteRelativeImportExtensions: true,
     experimentalDecorators: true,
     emitDecoratorMetadata: true,
     types: ['node'],
