@@ -1,7 +1,7 @@
 /**
  * Allowlist of the Python classes that a pickle may reference, each with a function that builds its JavaScript
  * equivalent. A class name is only used to look up an entry in this table. Counterpart: the `__reduce__` methods of
- * these classes in CPython 3.11, pytz, dateutil and Celery 5.7.
+ * these classes in CPython 3.15, pytz, dateutil and Celery 5.7.
  */
 import { DecodeError } from '../../errors.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
@@ -41,6 +41,7 @@ const firstArgument: Converter = (parts) => parts.arg(0) ?? {};
 const byteString: Converter = (parts) => bytes(parts.arg(0) ?? Buffer.alloc(0));
 
 export const CLASSES: ReadonlyMap<string, Converter> = new Map<string, Converter>([
+  ['builtins.frozendict', (parts) => mapping(parts.arg(0))],
   // A subclass can pickle itself as its base, as the `data` of Django REST framework's serializers does.
   ['builtins.dict', (parts) => mapping(parts.arg(0))],
   ['builtins.list', (parts) => list(parts.arg(0))],

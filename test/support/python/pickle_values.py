@@ -1,5 +1,5 @@
 """Values for test/interop/protocol/pickle.test.ts: each with the value that Python must get when celeriac writes it back."""
-import collections, datetime as d, decimal, uuid, zoneinfo
+import collections, datetime as d, decimal, sys, uuid, zoneinfo
 
 import dateutil.tz
 import pytz
@@ -34,6 +34,8 @@ CHANGED = [
     (dateutil.tz.tzoffset(None, 3600), hours(1)),
     (signature("a", (1,)), {"task": "a", "args": [1], "kwargs": {}, "options": {}, "subtask_type": None, "immutable": False}),
 ]
+if sys.version_info >= (3, 15):
+    CHANGED += [(frozendict(a=[1]), {"a": [1]}), (frozendict({1: 2}), {1: 2}), (frozendict(), {})]
 # Python writes the fold only from protocol 4 on.
 FOLDED = (d.datetime(2026, 10, 25, 2, 30, tzinfo=berlin, fold=1), d.datetime(2026, 10, 25, 2, 30, tzinfo=hours(1)))
 
