@@ -19,11 +19,16 @@ const MYSQL_NUMBERS: ReadonlySet<unknown> = new Set([1040, 1045, 1053, 1205, 121
 /** The codes of a lost connection in Node.js, postgres.js and mysql2. */
 const LOST_CODES = /^(?:ECONN[A-Z]+|EPIPE|ETIMEDOUT|CONNECTION_CLOSED|CONNECT_TIMEOUT|PROTOCOL_CONNECTION_LOST)$/u;
 
+/** The codes of their own timeouts in postgres.js, mysql2 and Prisma 8. */
+const TIMEOUT_CODES =
+  /^(?:(?:DRIVER\.)?QUERY_TIMEOUT|CANCEL_UNANSWERED|PROTOCOL_SEQUENCE_TIMEOUT|RUNTIME\.TRANSACTION_TIMEOUT)$/u;
+
 /** pg and mysql2 give these errors no code. */
 const LOST_MESSAGES: ReadonlySet<unknown> = new Set([
   'Connection terminated unexpectedly',
   'Connection terminated due to connection timeout',
   'Client has encountered a connection error and is not queryable',
+  'Query read timeout',
   'timeout expired',
   'timeout exceeded when trying to connect',
   "Can't add new command when connection is in closed state",
@@ -33,6 +38,8 @@ const LOST_MESSAGES: ReadonlySet<unknown> = new Set([
 const PRISMA_LOST = /^(?:P1001|P1017|DatabaseNotReachable|ConnectionClosed)$/u;
 /** The same for a refused login, a timeout, too many connections and a deadlock. */
 const PRISMA_OPERATIONAL = /^(?:P100[028]|P2024|P203[47]|SocketTimeout|TransactionWriteConflict)$/u;
+/** The timeouts of a transaction share the code P2028 with its misuse. */
+const PRISMA_TRANSACTION_TIMEOUT = /Unable to start a transaction in the given time|on an expired transaction/u;
 
 /** Returns the error inside the wrappers of fetch, Drizzle, Prisma and Sequelize, and Python's names for the failure. */
 export function readLibraryError(thrown: object): { readonly inner: object; readonly names: readonly string[] } {
@@ -43,19 +50,28 @@ export function readLibraryError(thrown: object): { readonly inner: object; read
     const isOfNetwork = typeof inner['code'] === 'string' && !BAD_REQUESTS.test(inner['code']);
     return { inner, names: isOfNetwork ? ['ConnectionError'] : [] };
   }
+  // Prisma 7 throws its adapter's error bare if a commit fails.
+  if (name === 'DriverAdapterError')
+    return { inner: error, names: prismaNames({ meta: { driverAdapterError: error } }) };
   if (String(name).startsWith('PrismaClient')) return { inner: error, names: prismaNames(error) };
-  const inner = fieldsOf(unwrapped(error));
-  return { inner, names: isOperational(inner) ? ['OperationalError'] : [] };
+  // Prisma 8 wraps the error once more if a commit or rollback fails.
+  const outer = /^RUNTIME\.TRANSACTION_\w+_FAILED$/u.test(String(error['code'])) ? fieldsOf(error['cause']) : error;
+  const inner = fieldsOf(unwrapped(outer));
+  if (outer['name'] === 'SqlConnectionError') return { inner, names: ['OperationalError', 'ConnectionError'] };
+  const isMatch = name === 'SequelizeConnectionAcquireTimeoutError' || isOperational(inner);
+  return { inner, names: isMatch ? ['OperationalError'] : [] };
 }
 
 function unwrapped(error: Fields): unknown {
   if (String(error['name']).startsWith('Sequelize')) return error['original'];
+  if (error['kind'] === 'sql_query' || error['kind'] === 'sql_connection') return error['cause'];
   // Drizzle's error sets no name, and a bundler may rename its class.
   return 'params' in error && String(error['message']).startsWith('Failed query: ') ? error['cause'] : error;
 }
 
 function isOperational(error: Fields): boolean {
   const { code, errno, message, severity, sqlState, syscall } = error;
+  if (TIMEOUT_CODES.test(String(code))) return true;
   // After a FATAL error, PostgreSQL closes the connection.
   if (typeof severity === 'string' && typeof code === 'string')
     return severity === 'FATAL' || POSTGRESQL_STATES.test(code);
@@ -67,7 +83,7 @@ function isOperational(error: Fields): boolean {
   );
 }
 
-function prismaNames({ name, code, errorCode, meta }: Fields): string[] {
+function prismaNames({ name, message, code, errorCode, meta }: Fields): string[] {
   // A raw query has one code for every failure, and the database's own is among the details.
   const { kind, originalCode = fieldsOf(meta)['code'] } = fieldsOf(
     fieldsOf(fieldsOf(meta)['driverAdapterError'])['cause'],
@@ -78,6 +94,7 @@ function prismaNames({ name, code, errorCode, meta }: Fields): string[] {
   const isMatch =
     name === 'PrismaClientInitializationError' ||
     codes.some((each) => PRISMA_OPERATIONAL.test(each)) ||
+    (code === 'P2028' && PRISMA_TRANSACTION_TIMEOUT.test(String(message))) ||
     POSTGRESQL_STATES.test(String(originalCode)) ||
     MYSQL_NUMBERS.has(Number(originalCode));
   return isMatch ? ['OperationalError'] : [];

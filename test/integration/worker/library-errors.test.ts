@@ -5,6 +5,7 @@ import { createServer, type RequestListener } from 'node:http';
 import mysql from 'mysql2/promise';
 import pg from 'pg';
 import postgres from 'postgres';
+import { Sequelize } from 'sequelize';
 import { Celeriac } from '../../../src/index.ts';
 import { runTask } from '../../../src/testing/index.ts';
 import { autoClose, onCleanup } from '../../support/fixture.ts';
@@ -61,6 +62,35 @@ const DRIVERS: Record<string, (url: string) => Promise<Query>> = {
   },
 };
 
+const BLOCKED = 'SELECT * FROM stock FOR UPDATE';
+
+/** Each waits for longer than its library allows. */
+const TIMEOUTS: Record<'postgresql' | 'mariadb', Record<string, (url: string) => Promise<unknown>>> = {
+  postgresql: {
+    async pg(url) {
+      const pool = new pg.Pool({ connectionString: url, query_timeout: 100 }).on('error', () => undefined);
+      onCleanup(() => pool.end());
+      return pool.query(BLOCKED);
+    },
+    async 'postgres.js'(url) {
+      const sql = postgres(url, { query_timeout: 0.1 });
+      onCleanup(() => sql.end({ timeout: 0 }));
+      return sql.unsafe(BLOCKED);
+    },
+    async "Sequelize's pool"(url) {
+      const sequelize = autoClose(new Sequelize(url, { logging: false, pool: { max: 1, acquire: 1000 } }));
+      return sequelize.transaction(() => sequelize.query('SELECT 1'));
+    },
+  },
+  mariadb: {
+    async mysql2(url) {
+      const connection = (await mysql.createConnection(url)).on('error', () => undefined);
+      onCleanup(() => connection.destroy());
+      return connection.query({ sql: BLOCKED, timeout: 100 });
+    },
+  },
+};
+
 describe.each([
   ['postgresql', ['pg', 'postgres.js']],
   ['mariadb', ['mysql2']],
@@ -89,6 +119,14 @@ describe.each([
     const crossing = [retries(() => update(first, 2)), retries(() => update(second, 1))];
     expect((await Promise.all(crossing)).toSorted((a, b) => Number(a) - Number(b))).toEqual([false, true]);
     await Promise.all([first('ROLLBACK'), second('ROLLBACK')]);
+  });
+
+  test.each(Object.entries(TIMEOUTS[engine]))('retries after the own timeout of %s', async (_, wait) => {
+    const holder = await connect(drivers[0]);
+    await holder('BEGIN');
+    await holder(BLOCKED);
+    expect(await retries(() => wait(url))).toBe(true);
+    await holder('ROLLBACK');
   });
 
   test('retries a query whose server crashes, and one that finds it down', async () => {

@@ -79,11 +79,19 @@ const ofSequelize = (original: Error): Error =>
   Object.assign(new Error('x'), { name: 'SequelizeDatabaseError', original });
 const ofPrisma = (code: string, cause = {}): Error =>
   coded(code, { name: 'PrismaClientKnownRequestError', meta: { driverAdapterError: { cause } } });
+const ofAdapter = (cause: object): Error => Object.assign(new Error('x', { cause }), { name: 'DriverAdapterError' });
+const ofTransaction = (message: string): Error => Object.assign(ofPrisma('P2028'), { message });
+const ofQuery = (cause: Error): Error =>
+  Object.assign(new Error('x', { cause }), { name: 'SqlQueryError', kind: 'sql_query' });
+const ofConnection = (cause: Error): Error =>
+  Object.assign(new Error('x', { cause }), { name: 'SqlConnectionError', kind: 'sql_connection' });
+const ofEnd = (end: string, cause: Error): Error =>
+  coded(`RUNTIME.TRANSACTION_${end}_FAILED`, { name: 'RuntimeError', severity: 'error', cause });
 const [down, deadlock] = [coded('ECONNREFUSED', refused), coded('40P01', { severity: 'ERROR' })];
 const duplicate = coded('23505', { severity: 'ERROR' });
 const [CONNECTION, OPERATIONAL] = ['ConnectionError', 'OperationalError'];
 
-// The shapes are those of Drizzle 0.45, Sequelize 6 and Prisma 7. integration/worker/library-errors.test.ts has real errors.
+// The shapes are those of Drizzle 0.45, Sequelize 6, and Prisma 7 and 8. integration/worker/library-errors.test.ts has real errors.
 test.each<[what: string, thrown: Error, names: string[]]>([
   ['an unknown host in fetch', fetchError(coded('ENOTFOUND', { syscall: 'getaddrinfo' })), [CONNECTION]],
   ['an invalid header in fetch', fetchError(coded('UND_ERR_INVALID_ARG')), []],
@@ -97,6 +105,16 @@ test.each<[what: string, thrown: Error, names: string[]]>([
   ['a deadlock in Prisma', ofPrisma('P2034'), [OPERATIONAL]],
   ['a shutdown in Prisma', ofPrisma('P2039', { kind: 'postgres', originalCode: '57P01' }), [OPERATIONAL]],
   ['a duplicate in Prisma', ofPrisma('P2002', { kind: 'UniqueConstraintViolation', originalCode: '23505' }), []],
+  ['a conflict at a commit in Prisma 7', ofAdapter({ kind: 'TransactionWriteConflict' }), [OPERATIONAL]],
+  ['a duplicate at a commit in Prisma 7', ofAdapter({ kind: 'UniqueConstraintViolation', originalCode: '23505' }), []],
+  ['a late start in Prisma 7', ofTransaction('Unable to start a transaction in the given time.'), [OPERATIONAL]],
+  ['a late query in Prisma 7', ofTransaction('A query cannot be executed on a committed transaction.'), []],
+  ['an outage in Prisma 8', ofConnection(down), [CONNECTION, OPERATIONAL]],
+  ['an outage at a rollback in Prisma 8', ofEnd('ROLLBACK', ofConnection(down)), [CONNECTION, OPERATIONAL]],
+  ['a deadlock in Prisma 8', ofQuery(deadlock), [OPERATIONAL]],
+  ['a deadlock at a commit in Prisma 8', ofEnd('COMMIT', ofQuery(deadlock)), [OPERATIONAL]],
+  ['a duplicate at a commit in Prisma 8', ofEnd('COMMIT', ofQuery(duplicate)), []],
+  ['a timeout in Prisma 8', coded('DRIVER.QUERY_TIMEOUT', { severity: 'error' }), [OPERATIONAL]],
   ['an outage in an HTTP client', coded('ECONNREFUSED', { ...refused, name: 'AxiosError' }), [CONNECTION]],
   ["an app's error around fetch", new Error('no rates', { cause: fetchError(down) }), []],
   ["an app's TypeError around a socket's", new TypeError('no rates', { cause: down }), []],
