@@ -26,21 +26,37 @@ export function parseEnvText(text: string): ParsedEnv {
     }
     const written = line.replace(/^.*?[=:]/u, '');
     const quote = /^\s*(["'`])/u.exec(written)?.[1];
-    let value = ownValue;
     if (quote === undefined) {
       if (/^(?:[^#]*[^\s#])?#/u.test(written))
         warnings.push(`${location}: the value of ${name} ends at "#"; put it in quotes to keep the rest`);
-    } else if (ownValue.startsWith(quote)) {
-      // dotenv has kept the quote, so this line does not close it.
+      variables.set(name, ownValue);
+      continue;
+    }
+    const first = at;
+    let value = ownValue;
+    // If dotenv has kept the quote, this line does not close it.
+    if (ownValue.startsWith(quote)) {
       const last = lines.findIndex((later, index) => index > at && later.replaceAll(`\\${quote}`, '').includes(quote));
       const whole = parse(at, last)[0]?.[1] ?? quote;
       if (!whole.startsWith(quote)) [value, at] = [whole, last];
-      else
-        warnings.push(`${location}: the value of ${name} has no closing quote at its end, so it includes its quotes`);
     }
+    const isClosed = !value.startsWith(quote);
     // Follow the shell where dotenv differs: `\"` is a quote, as in "{\"a\": 1}", and `\r` is not a carriage return, as
     // in "C:\certs\root.pem".
-    variables.set(name, quote === '"' ? value.replaceAll('\\"', '"').replaceAll('\r', '\\r') : value);
+    if (quote === '"') value = value.replaceAll('\\"', '"').replaceAll('\r', '\\r');
+    variables.set(name, value);
+    if (!isClosed)
+      warnings.push(`${location}: the value of ${name} has no closing quote at its end, so it includes its quotes`);
+    else if (value !== shellValue([written, ...lines.slice(first + 1, at + 1)].join('\n')))
+      warnings.push(`${location}: a shell would read the value of ${name} differently; ${QUOTING_ADVICE}`);
   }
   return { variables, warnings };
+}
+
+const QUOTING_ADVICE = 'write it without escapes, in single quotes, or in double quotes if it has a single quote';
+
+/** Returns the value of one quoted string as a shell reads it, apart from expansions, or undefined for any other text. */
+function shellValue(text: string): string | undefined {
+  const [, single, double] = /^\s*(?:'([^']*)'|"((?:[^"\\]|\\[^])*)")\s*(?:#.*)?$/u.exec(text) ?? [];
+  return single ?? double?.replace(/\\(?:(["\\$`])|\n)/gu, '$1');
 }

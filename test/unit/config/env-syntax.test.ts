@@ -24,14 +24,12 @@ test.each([
   ['A=  ', ''],
   ['A=b # "c"', 'b'],
   ['A="b#c" # "d"', 'b#c'],
-  ['A="b\\nc"', 'b\nc'],
   ["A='b\\nc'", 'b\\nc'],
-  ['A=`b"c`', 'b"c'],
+  ['A="it\'s"', "it's"],
   ['A="b\n  \n # c\nD=e"', 'b\n  \n # c\nD=e'],
   ['A="C:\\certs\\root.pem"', 'C:\\certs\\root.pem'],
   ['A="{\n\\"b\\": 1\n}" # c', '{\n"b": 1\n}'],
   ['A=\'"b"\'', '"b"'],
-  ['A="C:\\dir\\"', 'C:\\dir\\'],
   ['A="{\\"b\\": 1}"', '{"b": 1}'],
 ])('the env file text %j sets its variable to %j', (line, A) => {
   expect(parse(line)).toEqual([{ A }]);
@@ -46,6 +44,14 @@ test.each([
   ['A=b#secret', { A: 'b' }, 'ends at "#"'],
   ['A="secret', { A: '"secret' }, 'no closing quote'],
   ['A="b" secret', { A: '"b" secret' }, 'no closing quote at its end'],
+  ["A='it'\\''s secret'", { A: "it'\\''s secret" }, 'a shell would read'],
+  ['A="b" "secret"', { A: 'b" "secret' }, 'a shell would read'],
+  ['A="b\\nsecret"', { A: 'b\nsecret' }, 'a shell would read'],
+  ['A="b\\\\secret"', { A: 'b\\\\secret' }, 'a shell would read'],
+  ['A="\\$secret"', { A: '\\$secret' }, 'a shell would read'],
+  ['A="b\\\nsecret"', { A: 'b\\\nsecret' }, 'a shell would read'],
+  ['A="C:\\dir\\"', { A: 'C:\\dir\\' }, 'a shell would read'],
+  ['A=`b"c`', { A: 'b"c' }, 'a shell would read'],
 ])('the env file text %j gives a warning with its line number and without its value', (line, variables, warning) => {
   expect(parse(line)).toEqual([variables, expect.stringMatching(`^(?!.*secret)line 2.*${warning}`)]);
 });
