@@ -8,8 +8,8 @@ import { ConfigError } from '../errors.ts';
 import { encoding } from '../util/packages.cjs';
 
 /** @throws ConfigError with the number of the first line that cannot be decoded. */
-export function readText(file: string): string {
-  const text = decodeText(readFileSync(file));
+export function readText(file: string, bytes: Buffer = readFileSync(file)): string {
+  const text = decodeText(bytes);
   if (typeof text === 'string') return text;
   throw new ConfigError(`${file}, line ${text.invalidLine}: this is not valid UTF-8; save the file as UTF-8`);
 }
