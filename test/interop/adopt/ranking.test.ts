@@ -39,8 +39,8 @@ test('tasks without the ORM can move whole, and those with network I/O come firs
   ]);
 });
 
-test('tasks with network I/O beside the ORM are worth splitting, the nearest I/O first', () => {
-  expect(ranked('Worth splitting')).toEqual([
+test('tasks with network I/O beside the ORM can be ported or split, the nearest I/O first', () => {
+  expect(ranked('Port their queries or packages, or split them')).toEqual([
     'mail does network I/O (send_mail) and uses the ORM (User, through a decorator)',
     'thumbnail does network I/O (urlopen) and needs a Python package (imaging.shrink)',
     'Sync does network I/O (requests.post, through self.push) and uses the ORM (User.objects.all)',
@@ -48,18 +48,17 @@ test('tasks with network I/O beside the ORM are worth splitting, the nearest I/O
   ]);
 });
 
-test('tasks that are tied to Python, with no network I/O within two calls, should stay', () => {
-  const none = 'and no network I/O was found';
-  expect(ranked('Should stay in Python')).toEqual([
-    `by_name uses the ORM (model.objects.all), ${none}`,
-    `catches uses the ORM (User.objects.get, through load), ${none}`,
-    `class_method uses the ORM (Item.resolve_all), ${none}, but some code was not read (Item.resolve_all)`,
-    `direct uses the ORM (User.objects.get, through catches > load), ${none}`,
-    `each_item uses the ORM (Item.objects.all), ${none}, but some code was not read (item.update)`,
-    `far uses the ORM (transaction.atomic), ${none}, but some code was not read (fetch, through far_relay > relay)`,
-    `inherited uses the ORM (User.objects.get, through load), ${none}, but some code was not read (load().email_user)`,
-    `method uses the ORM (Item.objects.filter), ${none}, but some code was not read (item.resolve)`,
-    `unpickle needs a Python package (pickle.loads), ${none}`,
+test('tasks that are tied to Python, with no network I/O within two calls, are listed with what to port', () => {
+  expect(ranked('Port their queries or packages')).toEqual([
+    `by_name uses the ORM (model.objects.all)`,
+    `catches uses the ORM (User.objects.get, through load)`,
+    `class_method uses the ORM (Item.resolve_all), but some code was not read (Item.resolve_all)`,
+    `direct uses the ORM (User.objects.get, through catches > load)`,
+    `each_item uses the ORM (Item.objects.all), but some code was not read (item.update)`,
+    `far uses the ORM (transaction.atomic), but some code was not read (fetch, through far_relay > relay)`,
+    `inherited uses the ORM (User.objects.get, through load), but some code was not read (load().email_user)`,
+    `method uses the ORM (Item.objects.filter), but some code was not read (item.resolve)`,
+    `unpickle needs a Python package (pickle.loads)`,
   ]);
 });
 
@@ -88,18 +87,30 @@ test('a task that passes its work on is not advised to move', () => {
   ]);
 });
 
+test('the groups come from the easiest, and none says to stay in Python', () => {
+  expect(report.match(/^### .*(?=: \d+$)/gmu)).toEqual(
+    [
+      'Can move whole',
+      'Read these yourself',
+      'Port their queries or packages, or split them',
+      'Port their queries or packages',
+      'Already split',
+    ].map((title) => `### ${title}`),
+  );
+});
+
 test('ranking runs no task, lazy object or import, and says that it is an estimate', () => {
   expect(first).toMatchObject({ code: 0, stderr: '' });
   expect(existsSync(project.path('ran'))).toBe(false);
   expect(first.stdout).toContain('This ranking is an estimate');
 });
 
-test('the printed report has the first five tasks of each verdict', () => {
+test('the printed report has the first five tasks of each group', () => {
   expect(ranked('Can move whole', first.stdout)).toEqual(ranked('Can move whole').slice(0, 5));
   expect(first.stdout).toMatch(/### Can move whole: 7\n[^#]*And 2 more \(see adopt-report\.md\)/u);
 });
 
-test('another verdict does not fail --check', async () => {
+test('another ranking does not fail --check', async () => {
   project.write('ranked.py', adoptedApp('ranked').replace('return x + y', 'return load(x)'));
   expect(await adopt('--check')).toMatchObject({ code: 0 });
 });

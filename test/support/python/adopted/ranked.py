@@ -100,7 +100,7 @@ def shadowed(requests, load):
     return requests.get(load)
 
 
-# Worth splitting
+# Port or split
 
 @app.task
 def deliver(pk): relay(load(pk).url)
@@ -125,7 +125,7 @@ class Sync(Task):
 app.register_task(Sync())
 
 
-# Should stay
+# Port
 
 @shared_task
 def catches(pk):
