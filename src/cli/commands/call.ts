@@ -18,7 +18,7 @@ interface CallFlags {
   readonly eta?: Date;
   readonly countdown?: number;
   readonly expires?: number | Date;
-  readonly serializer: string;
+  readonly serializer?: string;
   readonly queue?: string;
   readonly exchange?: string;
   readonly routingKey?: string;
@@ -41,7 +41,7 @@ export function callCommand(): Command {
     )
     .option('--countdown <seconds>', 'start after this many seconds', seconds)
     .option('--expires <time>', 'do not start after this time, or this many seconds', secondsOrDateTime)
-    .option('--serializer <name>', 'how arguments are serialized', 'json')
+    .option('--serializer <name>', "how arguments are serialized (default: as the app's code sends them)")
     .option('--queue <name>', 'queue to send to')
     .option('--exchange <name>', 'exchange to publish through')
     .option('--routing-key <key>', 'routing key to publish with')
@@ -58,7 +58,9 @@ export function callCommand(): Command {
       try {
         const { json, wait, ...options } = flags;
         await checkCall(app, name, flags);
-        const result = await sendingForOperator(app.config, () => app.sendTask(name, options));
+        const serializer = app.registry.find(name)?.options.serializer;
+        const send = (): Promise<AsyncResult> => app.sendTask(name, { ...(serializer && { serializer }), ...options });
+        const result = await sendingForOperator(app.config, send);
         if (wait !== undefined) void warnIfUnserved(app, result);
         if (wait !== undefined) await printResult(result, { timeout: wait === true ? undefined : wait, json });
         else if (json === true) printJson({ task_id: result.id });
