@@ -77,6 +77,22 @@ const requireIoredis = {
       : null,
 };
 
+/**
+ * Replaces the module that names SQLite's thread and child with one that contains their code.
+ * @type {import('rolldown').Plugin}
+ */
+const embedSqlitePrograms = {
+  name: 'embed-sqlite-programs',
+  async load(id) {
+    if (id !== inRoot('src', 'backend/sql/sqlite-programs.ts')) return null;
+    const exports = ['relay', 'child'].map(async (name) => {
+      const [file] = await generate({ input: inRoot('src', `backend/sql/sqlite-${name}.ts`) }, { format: 'cjs' });
+      return `export const ${name.toUpperCase()} = ${JSON.stringify(file?.code)};`;
+    });
+    return (await Promise.all(exports)).join('\n');
+  },
+};
+
 /** Files that the code reads at run time, by a path relative to their module. */
 const ASSETS = readdirSync(inRoot('src', 'cli/adopt/python'))
   .filter((name) => name.endsWith('.py'))
@@ -156,6 +172,7 @@ export async function generate(input, output) {
 export function sourcePlugins(copied = []) {
   return [
     embedLua(inRoot('src')),
+    embedSqlitePrograms,
     {
       name: 'celeriac',
       resolveId(id) {

@@ -1,6 +1,6 @@
 /** The interface that celeriac needs from a database driver, and a loader for the optional driver packages. */
 import { BackendError, ConfigError } from '../../errors.ts';
-import { requireShared, resolveShared } from '../../util/system/shared-packages.ts';
+import { requireShared } from '../../util/system/shared-packages.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import type { Name, SqlSyntax, Statement, Value } from './statement.ts';
 
@@ -106,15 +106,8 @@ export function fieldOf(error: unknown, name: string): unknown {
  * @throws ConfigError with the install command if the package is missing
  */
 export function loadPackage(name: string, database: string): unknown {
-  return requireShared(name) ?? missing(name, database);
-}
-
-/** Like `loadPackage`, but returns the package's file, for another process to load. */
-export function findPackage(name: string, database: string): string {
-  return resolveShared(name) ?? missing(name, database);
-}
-
-function missing(name: string, database: string): never {
+  const loaded = requireShared(name);
+  if (loaded !== undefined) return loaded;
   throw new ConfigError(
     withCommand(`results in ${database} need the package ${name}. Install it`, `npm install ${name}`),
   );

@@ -4,83 +4,20 @@
  *
  * Calls are synchronous. A transaction that waited for the event loop would deadlock with a task whose blocking driver
  * waits for its lock. The caller therefore blocks on a shared flag, while a thread relays between it and the child.
- *
- * The thread and the child are given as source text, because a client may be bundled into one file.
  */
-import { MessageChannel, receiveMessageOnPort, Worker, type MessagePort } from 'node:worker_threads';
+import { MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import { setTimeout } from '../../util/async/timers.ts';
 import type { QueryResult } from './driver.ts';
+import type { Reply } from './sqlite-child.ts';
+import { CHILD, RELAY } from './sqlite-programs.ts';
+import type { RelayData } from './sqlite-relay.ts';
 import type { Value } from './statement.ts';
-
-/** The indexes of the shared flags. */
-const [HAS_REPLY, HAS_ENDED] = [0, 1];
-
-/** Opens files with the package in its first argument, and answers each call. */
-const CHILD = `
-// A supervisor may signal all processes of a worker, which still has results to store. This process ends with it.
-for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR1', 'SIGUSR2']) process.on(signal, () => {});
-process.on('disconnect', () => process.exit());
-process.title = 'celeriac sqlite';
-const files = new Map();
-const calls = {
-  open: (id, path) => void files.set(id, { file: new (require(process.argv[1]))(path) }),
-  exec: (id, text) => void files.get(id).file.exec(text),
-  query(id, text, values) {
-    const open = files.get(id);
-    // SQLite regards a statement that found the file locked as still running, so its repetition must reuse it.
-    const statement = open.unfinished?.text === text ? open.unfinished.statement : open.file.prepare(text);
-    open.unfinished = { text, statement };
-    const rows = statement.all(values.map((value) => (value instanceof Uint8Array ? Buffer.from(value) : value)));
-    open.unfinished = undefined;
-    return { rows, columns: statement.columns().map(({ name }) => name) };
-  },
-  close(id) {
-    const file = files.get(id)?.file;
-    files.delete(id);
-    // libsql keeps the file open, and thus locked, until all prepared statements are garbage collected.
-    if (file?.inTransaction) file.exec('ROLLBACK');
-    file?.close();
-  },
-};
-process.on('message', ([name, ...args]) => {
-  try {
-    process.send({ value: calls[name](...args) });
-  } catch ({ message, code }) {
-    process.send({ error: { message, code } });
-  }
-});`;
-
-/** Starts the child, and passes calls and replies on. The message null ends both. */
-const RELAY = `
-const { port, flags, args, env } = require('node:worker_threads').workerData;
-const reply = (message) => {
-  port.postMessage(message);
-  Atomics.store(flags, ${HAS_REPLY}, 1);
-  Atomics.notify(flags, ${HAS_REPLY});
-};
-let child;
-const end = (reason) => {
-  child?.kill('SIGKILL');
-  Atomics.store(flags, ${HAS_ENDED}, 1);
-  reply({ error: { message: 'the process that runs SQLite has ended: ' + reason } });
-  port.close();
-};
-process.on('uncaughtException', end);
-const options = { env, stdio: ['ignore', 'ignore', 'ignore', 'ipc'], serialization: 'advanced', windowsHide: true };
-child = require('node:child_process').spawn(process.execPath, args, options);
-child.on('message', reply).on('exit', (code, signal) => end(signal ?? 'exit code ' + code));
-port.on('message', (call) => (call === null ? child.kill('SIGKILL') : child.send(call)));`;
 
 interface Calls {
   open(path: string): void;
   exec(text: string): void;
   query(text: string, values: readonly Value[]): QueryResult;
   close(): void;
-}
-
-interface Reply {
-  readonly value?: unknown;
-  readonly error?: { readonly message: string; readonly code?: string };
 }
 
 /** A file that is open in the child. */
@@ -95,16 +32,13 @@ const IDLE_MS = 5000;
 
 /** Shares one child between all files, and starts a new one when that has ended. It does not keep the process alive. */
 export class SqliteHost {
-  readonly #packagePath: string;
   #replyMs: number;
-  #child: { readonly port: MessagePort; readonly flags: Int32Array } | undefined;
+  #child: RelayData | undefined;
   readonly #open = new Set<number>();
   #lastId = 0;
   #idle: NodeJS.Timeout | undefined;
 
-  /** @param packagePath - the file that `require('libsql')` loads */
-  constructor(packagePath: string, replyMs = REPLY_MS) {
-    this.#packagePath = packagePath;
+  constructor(replyMs = REPLY_MS) {
     this.#replyMs = replyMs;
   }
 
@@ -142,12 +76,12 @@ export class SqliteHost {
 
   #call<Name extends keyof Calls>(id: number, name: Name, ...args: Parameters<Calls[Name]>): ReturnType<Calls[Name]> {
     if (this.#child === undefined || !this.#open.has(id)) throw new Error('the file was closed');
-    const { port, flags } = this.#child;
-    Atomics.store(flags, HAS_REPLY, 0);
+    const { port, hasReply } = this.#child;
+    Atomics.store(hasReply, 0, 0);
     port.postMessage([name, id, ...args]);
     // The notification of the previous reply can come late and end this wait, so the flag is checked in a loop.
-    while (this.#isRunning() && Atomics.load(flags, HAS_REPLY) === 0) {
-      if (Atomics.wait(flags, HAS_REPLY, 0, this.#replyMs) !== 'timed-out') continue;
+    while (this.#isRunning() && Atomics.load(hasReply, 0) === 0) {
+      if (Atomics.wait(hasReply, 0, 0, this.#replyMs) !== 'timed-out') continue;
       this.#stop();
       const seconds = this.#replyMs / 1000;
       // The statement may only be slow, such as the cleanup of a huge table. So its retry gets twice the time.
@@ -161,20 +95,21 @@ export class SqliteHost {
   }
 
   #isRunning(): boolean {
-    return this.#child !== undefined && Atomics.load(this.#child.flags, HAS_ENDED) === 0;
+    return this.#child !== undefined && Atomics.load(this.#child.hasEnded, 0) === 0;
   }
 
   #start(): void {
     this.#stop();
     const { port1: port, port2 } = new MessageChannel();
-    const flags = new Int32Array(new SharedArrayBuffer(8));
-    // The app's preloaded modules must not run again. Yarn's Plug'n'Play needs its own to find libsql's dependencies.
-    const env = 'pnp' in process.versions ? { ...process.env } : { ...process.env, NODE_OPTIONS: '' };
-    const workerData = { port: port2, flags, env, args: ['-e', CHILD, this.#packagePath] };
-    const options = { eval: true, execArgv: [], env: {}, name: 'celeriac-sqlite', workerData, transferList: [port2] };
+    const flag = (): Int32Array => new Int32Array(new SharedArrayBuffer(4));
+    const workerData: RelayData = { port: port2, hasReply: flag(), hasEnded: flag(), program: CHILD };
+    // The app's preloaded modules must not run again. Under `node --watch`, the child would report the modules that it
+    // loads over the channel of its replies.
+    const env = { ...process.env, NODE_OPTIONS: '', WATCH_REPORT_DEPENDENCIES: '' };
+    const options = { eval: true, execArgv: [], env, name: 'celeriac-sqlite', workerData, transferList: [port2] };
     // A thread that fails shows as a call without a reply.
     new Worker(RELAY, options).on('error', () => undefined).unref();
-    this.#child = { port, flags };
+    this.#child = { ...workerData, port };
   }
 
   #stop(): void {

@@ -1,7 +1,7 @@
 /**
- * Driver for SQLite, based on `libsql`, which uses the same file locks as Python's module. Its calls block the event
- * loop (sqlite-host.ts), so they never wait for a lock. A statement that finds the database locked is retried after a
- * delay.
+ * Driver for SQLite, based on `node:sqlite`, which uses the same file locks as Python's module. Its calls block the
+ * event loop (sqlite-host.ts), so they never wait for a lock. A statement that finds the database locked is retried
+ * after a delay.
  */
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -9,7 +9,6 @@ import { types } from 'node:util';
 import { pause } from '../../util/async/sleep.ts';
 import {
   fieldOf,
-  findPackage,
   type QueryResult,
   type Connection,
   type Dialect,
@@ -39,25 +38,27 @@ const DIALECT: Dialect = {
 
 const MAX_PAUSE_MS = 20;
 
+/** SQLite's primary result codes. */
+const BUSY = 5;
+const REFUSED = Object.values({ TOOBIG: 18, CONSTRAINT: 19, MISMATCH: 20 });
+const DENIED = Object.values({ ERROR: 1, PERM: 3, READONLY: 8, CORRUPT: 11, AUTH: 23, NOTADB: 26 });
+const codeOf = (error: unknown): number => Number(fieldOf(error, 'errcode')) & 0xff;
+
 /** Saved at load time. If a test's fake timers replaced it, all writes would stop. */
 const { setImmediate } = globalThis;
 
-let sharedHost: SqliteHost | undefined;
+const host = new SqliteHost();
 
-/** @throws ConfigError if the package is missing */
 export function sqliteDriver({ path }: FileTarget): Driver {
-  const host = (sharedHost ??= new SqliteHost(findPackage('libsql', 'SQLite')));
-  return { dialect: DIALECT, connection: () => new SqliteConnection(host, path), classifyError };
+  return { dialect: DIALECT, connection: () => new SqliteConnection(path), classifyError };
 }
 
 class SqliteConnection implements Connection {
-  readonly #host: SqliteHost;
   readonly #path: string;
   #file: HostedFile | null = null;
   #identity: string | null = null;
 
-  constructor(host: SqliteHost, path: string) {
-    this.#host = host;
+  constructor(path: string) {
     this.#path = path;
   }
 
@@ -71,7 +72,7 @@ class SqliteConnection implements Connection {
     this.#identity = identityOf(this.#path);
     // Opening a missing file would create it, which would hide a mistyped path.
     if (this.#identity === null) throw new Error(`no such file: ${this.#path}`);
-    this.#file = this.#host.open(resolve(this.#path));
+    this.#file = host.open(resolve(this.#path));
   }
 
   /**
@@ -104,7 +105,7 @@ class SqliteConnection implements Connection {
       try {
         return work(this.#file);
       } catch (error) {
-        if (!String(fieldOf(error, 'code')).startsWith('SQLITE_BUSY')) throw error;
+        if (codeOf(error) !== BUSY) throw error;
       }
       await pause(pauseMs);
     }
@@ -123,13 +124,12 @@ function identityOf(path: string): string | null {
 
 function withBuffers(row: Record<string, unknown>): Row {
   for (const [name, value] of Object.entries(row))
-    if (types.isArrayBuffer(value) || types.isUint8Array(value)) row[name] = Buffer.from(new Uint8Array(value));
+    if (types.isUint8Array(value)) row[name] = Buffer.from(value);
   return row;
 }
 
 function classifyError(error: unknown): DatabaseErrorKind {
   if (/^no such (?:table|file)/u.test(String(fieldOf(error, 'message')))) return 'no table';
-  const code = String(fieldOf(error, 'code'));
-  if (/^SQLITE_(?:CONSTRAINT|TOOBIG|MISMATCH)/u.test(code)) return 'refused';
-  return /^SQLITE_(?:ERROR|PERM|READONLY|NOTADB|CORRUPT|AUTH)/u.test(code) ? 'denied' : 'transient';
+  if (REFUSED.includes(codeOf(error))) return 'refused';
+  return DENIED.includes(codeOf(error)) ? 'denied' : 'transient';
 }

@@ -24,12 +24,6 @@ export function requireShared(name: string): unknown {
   return undefined;
 }
 
-/** Returns the file that `requireShared` would load. */
-export function resolveShared(name: string): string | undefined {
-  for (const { path } of installedCopies(name)) return path;
-  return undefined;
-}
-
 export interface SharedPackage<Exports> {
   readonly name: string;
   /** Returns true if the app uses this copy, such as the copy of Sentry's SDK on which it has called `init`. */

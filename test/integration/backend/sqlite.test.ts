@@ -1,12 +1,11 @@
 /** The backends `django-db` and `db+...` on SQLite, without Python. test/interop/backend compares them with Celery. */
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { build } from 'esbuild';
-import Libsql from 'libsql';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { findPackage } from '../../../src/backend/sql/driver.ts';
+import { DatabaseSync } from 'node:sqlite';
 import { SqliteHost } from '../../../src/backend/sql/sqlite-host.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { BackendError, Celeriac, chain, chord, group, type TaskContext } from '../../../src/index.ts';
@@ -33,9 +32,9 @@ function open(
   schema: string,
   settingsOf: (url: string) => Settings,
   mode = 'WAL',
-): { app: Celeriac; file: Libsql.Database; path: string } {
+): { app: Celeriac; file: DatabaseSync; path: string } {
   const path = join(tempFolder(), 'results.sqlite3');
-  const file = autoClose(new Libsql(path));
+  const file = autoClose(new DatabaseSync(path));
   file.exec(`PRAGMA journal_mode = ${mode}; ${schema}`);
   const app = autoClose(new Celeriac('shop', { brokerUrl: server.freshDb(), ...settingsOf(`sqlite:///${path}`) }));
   app.configure({ logger: keepingLogger() });
@@ -136,6 +135,23 @@ describe('db+sqlite', () => {
     expect(execFileSync(process.execPath, [outfile], { cwd: root, encoding: 'utf8' })).toBe('stored []\n');
   });
 
+  test('a client under node --watch reads each result', async () => {
+    const { app, path } = open(SQLALCHEMY_TABLE, sqlalchemy);
+    for (const id of ['a', 'b']) await (await app.backend()).store({ taskId: id, state: 'SUCCESS', result: id });
+    const file = join(tempFolder(), 'client.mjs');
+    writeFileSync(
+      file,
+      `import { Celeriac } from '${new URL('../../../dist/index.js', import.meta.url).href}';
+      const app = new Celeriac('shop', { brokerUrl: '${server.freshDb()}', resultBackend: 'db+sqlite:///${path}' });
+      const read = (id) => app.asyncResult(id).get({ timeout: 10 }).catch(String);
+      console.log(await read('a'), await read('b'));
+      await app.close();`,
+    );
+    const client = spawn(process.execPath, ['--watch', file]);
+    onCleanup(() => void client.kill());
+    expect(String(await once(client.stdout, 'data'))).toMatch(/^a b\n/u);
+  });
+
   test('a chord has no size and cannot grow, and a result has no Redis key', async () => {
     const { chords, metas } = await open(SQLALCHEMY_TABLE, sqlalchemy).app.backend();
     await chords.setSize('g', 2);
@@ -219,7 +235,7 @@ describe("SQLite's own process", () => {
   test('is replaced if it does not reply, which releases its lock', async () => {
     const { file, path } = open('CREATE TABLE orders (n)', sqlalchemy);
     const others = hostsOf();
-    const host = new SqliteHost(findPackage('libsql', 'SQLite'), 3000);
+    const host = new SqliteHost(3000);
     const frozen = host.open(path);
     frozen.exec('BEGIN EXCLUSIVE; INSERT INTO orders VALUES (1)');
     const [pid] = hostsOf().filter((each) => !others.includes(each)) as [number];

@@ -40,7 +40,7 @@ CELERY_RESULT_BACKEND = "django-db"
     await type(project, 'python manage.py migrate django_celery_results');
 
     addSettings(block(/^# mysite\/settings\.py/u));
-    expect(await type(project, block(/adopt .* --task/u))).toContain('`npm install libsql`');
+    expect(await type(project, block(/adopt .* --task/u))).not.toContain('`npm install');
 
     expect(await type(project, block(/--verify/u))).toContain('17 checks passed');
 

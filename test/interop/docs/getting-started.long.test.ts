@@ -6,7 +6,6 @@ import { beforeAll, expect, test } from '@jest/globals';
 import { build } from 'esbuild';
 import { execFile } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { Celeriac } from '../../../src/index.ts';
@@ -22,7 +21,6 @@ import { until } from '../../support/until.ts';
 const OWN_VERSIONS = {
   '@opentelemetry/api': '1.9.0',
   '@sentry/node': '10.78.1',
-  libsql: '0.5.22',
   'prom-client': '14.2.0',
   zod: '4.1.12',
 };
@@ -90,18 +88,6 @@ async function newProject(name: string, install: string): Promise<string> {
   return project;
 }
 
-/** Makes the project's libsql write its version to a file when it is loaded, because that happens in a process without output. */
-function traceLibsql(project: string): string {
-  const [entry, trace] = [createRequire(join(project, APP)).resolve('libsql'), join(project, 'loaded-libsql')];
-  const source = readFileSync(entry, 'utf8');
-  const line = `\nrequire('node:fs').writeFileSync(${JSON.stringify(trace)}, require('./package.json').version);`;
-  rmSync(trace, { force: true });
-  // pnpm links the file to its store, so it is replaced instead of changed.
-  rmSync(entry);
-  writeFileSync(entry, source.replace(line, '') + line);
-  return trace;
-}
-
 /** Runs a worker from outside the project, and checks that it uses the project's packages. */
 async function expectOwnPackages(
   project: string,
@@ -109,7 +95,6 @@ async function expectOwnPackages(
 ): Promise<void> {
   const [sink, port, url] = [await startSentrySink(), await freePort(), server.freshDb()];
   const client = autoClose(new Celeriac('client', { brokerUrl: url }));
-  const trace = traceLibsql(project);
   writeFileSync(join(project, 'results.db'), '');
   const worker = await start(
     folder,
@@ -126,7 +111,6 @@ async function expectOwnPackages(
   const errors = sink.errors.map(({ user, exception }) => `${user?.id}: ${exception.values[0]?.value}`);
   expect(errors.sort()).toEqual(users.map((user) => `${user}: 9.90 declined`));
   expect(worker.output()).not.toMatch(/found no/);
-  expect(readFileSync(trace, 'utf8')).toBe(OWN_VERSIONS.libsql);
 }
 
 test(
