@@ -338,7 +338,7 @@ export function nullable<T>(kind: Kind<T>): Kind<T | null> {
 
 function isTimeZone(name: string): boolean {
   try {
-    new Intl.DateTimeFormat('en', { timeZone: name });
+    new Temporal.ZonedDateTime(0n, name);
     return true;
   } catch {
     return false;

@@ -53,7 +53,9 @@ export function readDatetime(value: Readonly<Record<string, unknown>>): ZonedIns
     throw new DecodeError(`${JSON.stringify(value)} is not a valid date and time`);
   if (typeof timezone === 'number') return { epochMs: wallTime - offset + fraction, zone: null };
   try {
-    return { epochMs: instantOf(wallTime, String(timezone)) + fraction, zone: String(timezone) };
+    // A stored time may have an abbreviation such as PST, which only Intl knows.
+    const { timeZone } = new Intl.DateTimeFormat('en', { timeZone: String(timezone) }).resolvedOptions();
+    return { epochMs: instantOf(wallTime, timeZone) + fraction, zone: String(timezone) };
   } catch (error) {
     throw new DecodeError(`the time zone ${JSON.stringify(timezone)} is not known`, { cause: error });
   }

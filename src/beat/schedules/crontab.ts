@@ -7,7 +7,6 @@ import { shareType } from '../../util/values/share-type.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { expandField, FIELD_NAMES, LAST_DAY, type FieldName } from './crontab-fields.ts';
 import type { Due, Schedule, ScheduleContext } from './schedule.ts';
-import { warnIfAbbreviated } from './zone-warnings.ts';
 import { DAY, HOUR, instantsOf, MINUTE, wallTimeAt } from '../../protocol/values/wall-clock.ts';
 
 /**
@@ -77,10 +76,7 @@ export function crontab(options: CrontabOptions = {}): Schedule {
 /** Differs from Celery, whose crontabs have no time zone of their own. */
 function readZone(given: unknown): string | null {
   if (given === null) return null;
-  if (typeof given === 'string' && isZoneName(given)) {
-    warnIfAbbreviated(given);
-    return given;
-  }
+  if (typeof given === 'string' && isZoneName(given)) return given;
   throw new ConfigError(`timezone must be an IANA time zone, such as "Asia/Tokyo", not ${JSON.stringify(given)}`);
 }
 

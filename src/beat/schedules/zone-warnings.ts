@@ -1,25 +1,3 @@
-/** Warnings about time zones that Node.js accepts, but in which a crontab may run at an unexpected hour. */
-import { isMainThread } from 'node:worker_threads';
-import { globalSingleton } from '../../util/values/global-singleton.ts';
-
-/** The IANA names that have three letters. Node.js accepts others too, as the aliases that Java once defined. */
-const IANA_NAMES = new Set('CET EET EST GMT HST MET MST PRC ROC ROK UCT UTC WET'.split(' '));
-
-/** Warns once per process if a valid zone is an abbreviation that is no IANA name. */
-export function warnIfAbbreviated(timeZone: string): void {
-  const name = timeZone.toUpperCase();
-  if (!/^[A-Z]{3}$/u.test(name) || IANA_NAMES.has(name) || !isMainThread) return;
-  const warned = globalSingleton('warnedZones', () => new Set<string>());
-  if (warned.has(name)) return;
-  warned.add(name);
-  const meaning = new Intl.DateTimeFormat('en-US', { timeZone }).resolvedOptions().timeZone;
-  process.emitWarning(
-    `the timezone "${timeZone}" of a crontab is not an IANA name, and Node.js reads it as ${meaning}. ` +
-      'Write that name, or the name of the zone that you mean',
-    'CeleriacWarning',
-  );
-}
-
 /**
  * Returns a warning if the time zone data is more than a year old, or else null.
  *

@@ -158,47 +158,18 @@ const YEAR_10000_MS = Date.UTC(10000, 0);
 /** Caches the last formatted timestamp, because a busy worker finishes about twenty tasks in the same millisecond. */
 let latest = { epochMs: 0, text: '' };
 
-interface Zone {
-  readonly format: Intl.DateTimeFormat;
-  /**
-   * Cache of UTC offsets, keyed by epoch second. Intl formatting costs more than all other computations of a schedule.
-   */
-  readonly offsets: Map<number, number>;
-}
-
-const zones = new Map<string, Zone>();
-const MAX_CACHED_OFFSETS = 4000;
+/** Caches the last offset, because a worker with a `timezone` needs it for each result. */
+let latestOffset = { timeZone: '', minute: NaN, offset: 0 };
 
 /**
  * Returns the offset of an IANA time zone at an instant, in minutes east of UTC.
  * @throws RangeError if the runtime does not know the zone
  */
 export function zoneOffsetMinutes(timeZone: string, epochMs: number): number {
-  return Math.trunc(zoneOffsetSeconds(timeZone, Math.floor(epochMs / 60_000) * 60_000) / 60);
-}
-
-/** Like `zoneOffsetMinutes`, but exact: before 1972, some zones had offsets with seconds. */
-export function zoneOffsetSeconds(timeZone: string, epochMs: number): number {
-  // Cache the formatter under the lowercase zone name. `Intl` ignores case and the name can come from a message, so a
-  // sender could otherwise grow the cache without bound by varying the case.
-  const key = timeZone.toLowerCase();
-  const zone = zones.getOrInsertComputed(key, () => ({
-    format: new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' }),
-    offsets: new Map(),
-  }));
-  const { format, offsets } = zone;
-  const second = Math.floor(epochMs / 1000);
-  let offset = offsets.get(second);
-  if (offset === undefined) {
-    offset = offsetIn(format.format(epochMs));
-    if (offsets.size >= MAX_CACHED_OFFSETS) offsets.clear();
-    offsets.set(second, offset);
+  const minute = Math.floor(epochMs / 60_000);
+  if (minute !== latestOffset.minute || timeZone !== latestOffset.timeZone) {
+    const { offsetNanoseconds } = new Temporal.ZonedDateTime(BigInt(minute) * 60_000_000_000n, timeZone);
+    latestOffset = { timeZone, minute, offset: Math.trunc(offsetNanoseconds / 60e9) };
   }
-  return offset;
-}
-
-/** Reads the offset from a formatted date such as `1/31/2026, GMT-05:00`. */
-function offsetIn(formatted: string): number {
-  const [, sign, hours = 0, minutes = 0, seconds = 0] = /GMT([+-])(\d\d):(\d\d)(?::(\d\d))?/.exec(formatted) ?? [];
-  return (sign === '-' ? -1 : 1) * (Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds));
+  return latestOffset.offset;
 }

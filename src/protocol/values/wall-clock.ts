@@ -3,16 +3,14 @@
  * that Date.UTC returns for its fields. If a daylight saving change skips or repeats a wall-clock time, `instantOf`
  * chooses the same instant as Python's datetime.
  */
-import { zoneOffsetMinutes, zoneOffsetSeconds } from './iso8601.ts';
+import { zoneOffsetMinutes } from './iso8601.ts';
 
 export const MINUTE = 60_000;
 export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
 
-const offset = (zone: string, instant: number): number => zoneOffsetMinutes(zone, instant) * MINUTE;
-
 export function wallTimeAt(instant: number, zone: string): number {
-  return instant + offset(zone, instant);
+  return instant + zoneOffsetMinutes(zone, instant) * MINUTE;
 }
 
 /**
@@ -20,17 +18,14 @@ export function wallTimeAt(instant: number, zone: string): number {
  * A time that is skipped when the clocks go forward is interpreted with the offset before the change.
  */
 export function instantsOf(wallTime: number, zone: string): readonly [first: number, second?: number] {
-  const before = offset(zone, wallTime - DAY);
-  const after = offset(zone, wallTime + DAY);
-  const instant = wallTime - before;
-  if (before === after) return [instant];
-  const later = wallTime - after;
-  if (offset(zone, later) !== after) return [instant];
-  return offset(zone, instant) === before ? [instant, later] : [later];
+  const [first, last] = [instantOf(wallTime, zone), instantOf(wallTime, zone, 'later')];
+  return first === last ? [first] : [first, last];
 }
 
-export function instantOf(wallTime: number, zone: string): number {
-  return instantsOf(wallTime, zone)[0];
+export function instantOf(wallTime: number, zone: string, disambiguation: 'compatible' | 'earlier' | 'later' = 'compatible'): number {
+  const whole = Math.floor(wallTime);
+  const time = new Temporal.ZonedDateTime(BigInt(whole) * 1_000_000n, '+00:00').toPlainDateTime();
+  return time.toZonedDateTime(zone, { disambiguation }).epochMilliseconds + (wallTime - whole);
 }
 
 /**
@@ -38,12 +33,8 @@ export function instantOf(wallTime: number, zone: string): number {
  * @param fold - for a time that a change of the clocks repeats or skips, use the offset after that change
  */
 export function offsetSecondsAt(wallTime: number, zone: string, fold: boolean): number {
-  // Look up the offsets at whole days, so that nearby times share the cached results.
-  const day = Math.floor(wallTime / DAY) * DAY;
-  const before = zoneOffsetSeconds(zone, day - DAY);
-  const after = zoneOffsetSeconds(zone, day + 2 * DAY);
-  if (before === after) return before;
-  const [preferred, other] = fold ? [after, before] : [before, after];
-  const fits = (seconds: number): boolean => zoneOffsetSeconds(zone, wallTime - seconds * 1000) === seconds;
-  return fits(preferred) || !fits(other) ? preferred : other;
+  const first = instantOf(wallTime, zone);
+  const other = fold ? instantOf(wallTime, zone, 'later') : first;
+  // For a skipped time, the offset after the change gives the earlier instant.
+  return Math.round((wallTime - (fold && other === first ? instantOf(wallTime, zone, 'earlier') : other)) / 1000);
 }

@@ -1,16 +1,21 @@
-import { expect, jest, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
+import { Celeriac } from '../../../../src/app/app.ts';
+import { readDatetime } from '../../../../src/beat/redbeat/datetime.ts';
 import { crontab } from '../../../../src/beat/schedules/crontab.ts';
 import { oldZoneDataWarning } from '../../../../src/beat/schedules/zone-warnings.ts';
 
-test('an abbreviation that is no IANA name keeps working, with one warning that names its zone', () => {
-  const emit = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
-  for (const timezone of ['UTC', 'CET', 'est', 'Asia/Dhaka', 'GB', 'EST5EDT', 'BST', 'bst']) crontab({ timezone });
-  const noon = crontab.fromString('0 12 * * *', { timezone: 'BST' });
-  const warnings = emit.mock.calls.map(([text]) => text);
-  emit.mockRestore();
-  expect(warnings).toEqual([expect.stringMatching(/"BST" .* reads it as Asia\/Dhaka/)]);
-  const midnight = Date.UTC(2026, 0, 1);
-  expect(noon.isDue(midnight, midnight, { zone: 'UTC', deadlineSeconds: null }).nextSeconds).toBe(6 * 3600);
+test.each(['BST', 'pst', 'IST'])('%s is no IANA name, so a crontab and the setting refuse it by name', (timezone) => {
+  expect(() => crontab({ timezone })).toThrow(`must be an IANA time zone, such as "Asia/Tokyo", not "${timezone}"`);
+  expect(() => new Celeriac('shop', { timezone }).config).toThrow(new RegExp(`IANA time zone.*${timezone}`, 'u'));
+});
+
+test.each(['UTC', 'CET', 'est', 'Asia/Dhaka', 'GB', 'EST5EDT'])('a crontab accepts the IANA name %s', (timezone) => {
+  expect(crontab({ timezone }).toJSON()).toMatchObject({ timezone });
+});
+
+test('a last run that was stored with an abbreviation is still read', () => {
+  const stored = { year: 2026, month: 1, day: 1, hour: 12, timezone: 'BST' };
+  expect(readDatetime(stored).epochMs).toBe(Date.UTC(2026, 0, 1, 6));
 });
 
 test.each([
