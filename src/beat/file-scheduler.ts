@@ -13,6 +13,7 @@ import { scheduleContext } from './context.ts';
 import { readEntries } from './entries.ts';
 import type { Entry, EntryDefinition, EntryRuns } from './entry.ts';
 import { changeOf, RunsFile, type StoredEntry, type StoredRuns } from './runs-file.ts';
+import type { BeatReport } from './reports.ts';
 import { isPastDeadline, type Run } from './run.ts';
 import { afterChange, type ScheduleChange } from './schedule-change.ts';
 import type { EntryStatus, Scheduler } from './scheduler.ts';
@@ -29,6 +30,8 @@ const MAX_INTERVAL_SECONDS = 300;
 const SYNC_MS = 60_000;
 /** Time for another beat to send a run that it has claimed. After that, this beat repeats the send. */
 const TAKEOVER_MS = 5000;
+/** The beats of one program's regions or tenants, which a deploy restarts together, start within this time. */
+const DEPLOY_MS = 600_000;
 
 interface PlannedEntry {
   readonly entry: Entry;
@@ -143,12 +146,15 @@ export class FileScheduler implements Scheduler {
 
   /** Renews the copies in Redis, which replace the defaults of a missing file. Returns false in an outage. */
   async #sync(): Promise<boolean> {
+    let reading: Promise<BeatReport | undefined> | undefined;
     const sync = async ({ entry, since }: PlannedEntry): Promise<void> => {
       // The copy in Redis does not record that a crontab was changed. If it had the real last run, a beat without the
       // file would find the changed crontab due. So it gets the time of the change.
       const change = this.#changes.get(entry.name);
       const lastRunAt = change?.wasDue === false ? Math.max(since, change.at) : since;
-      const copy = await this.#shared.sync({ ...entry, lastRunAt }, !this.#isProvisional);
+      const report = this.#isProvisional ? await (reading ??= this.#shared.lastReport()) : undefined;
+      const isStale = (copy: EntryRuns): boolean => report !== undefined && this.#wasLeftOut(entry, copy, report);
+      const copy = await this.#shared.sync({ ...entry, lastRunAt }, this.#isProvisional ? isStale : undefined);
       if (this.#isProvisional && copy !== undefined) this.#replan(this.#withRuns(entry, copy), this.#now());
     };
     const failure = (await Promise.allSettled([...this.#plan.values()].map(sync))).find(
@@ -163,6 +169,16 @@ export class FileScheduler implements Scheduler {
     this.#isProvisional = false;
     this.#syncAt = this.#now() + SYNC_MS;
     return true;
+  }
+
+  /**
+   * Returns true if the copy's missed run is not to be made up, because another schedule had replaced the entry's. A beat
+   * that was already there at the copy's last run has replaced nothing: it runs beside this one.
+   */
+  #wasLeftOut(entry: Entry, { lastRunAt }: EntryRuns, { startedAt = Infinity, reportedAt, entries }: BeatReport): boolean {
+    // An entry of that name is this one, another region's, or another version. Only the last leaves it overdue for long.
+    const at = entries.some(({ name }) => name === entry.name) ? reportedAt - DEPLOY_MS : this.#now();
+    return startedAt > lastRunAt && at > lastRunAt && this.#checkDue({ entry, since: lastRunAt, checkAt: at }, at).isDue;
   }
 
   /** Returns true if this beat is to send the run. Otherwise another beat has it, or Redis is unavailable. */

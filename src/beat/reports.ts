@@ -18,6 +18,8 @@ export interface BeatReport {
   readonly isRunning: boolean;
   /** Unix milliseconds, by the beat's clock. */
   readonly reportedAt: number;
+  /** When the beat made its first report. Version 2.0 does not write it. */
+  readonly startedAt?: number | undefined;
   readonly entries: readonly EntryStatus[];
 }
 
@@ -33,9 +35,10 @@ export function startReporting(app: CoreApp, status: () => readonly EntryStatus[
   const { target, connection, keys } = brokerSettings(app.config, 'write');
   const redis = openRedis(target, { ...withUnlimitedRetries(connection), holdsProcess: false });
   const aliveKey = keys.beatAlive(app.name);
+  const startedAt = Date.now();
   const report = async (isRunning: boolean): Promise<unknown> =>
     redis.pipeline([
-      ['HSET', keys.beats, app.name, JSON.stringify({ reportedAt: Date.now(), entries: status() })],
+      ['HSET', keys.beats, app.name, JSON.stringify({ reportedAt: Date.now(), startedAt, entries: status() })],
       ['EXPIRE', keys.beats, KEEP_SECONDS],
       isRunning ? ['SET', aliveKey, '1', 'EX', ALIVE_SECONDS] : ['DEL', aliveKey],
     ]);
@@ -64,10 +67,11 @@ export async function readReports(app: CoreApp): Promise<BeatReport[]> {
   return (await Promise.all(reports)).flat();
 }
 
-function parse(text: string): Pick<BeatReport, 'reportedAt' | 'entries'> | null {
+function parse(text: string): Pick<BeatReport, 'reportedAt' | 'startedAt' | 'entries'> | null {
   try {
-    const { reportedAt, entries } = JSON.parse(text) as Record<string, unknown>;
-    return isTime(reportedAt) && Array.isArray(entries) ? { reportedAt, entries: entries.filter(isStatus) } : null;
+    const { reportedAt, startedAt, entries } = JSON.parse(text) as Record<string, unknown>;
+    if (!isTime(reportedAt) || !Array.isArray(entries)) return null;
+    return { reportedAt, startedAt: isTime(startedAt) ? startedAt : undefined, entries: entries.filter(isStatus) };
   } catch {
     return null;
   }

@@ -17,6 +17,7 @@ import { digestOf } from '../tasks/arguments/key-text.ts';
 import { errorMessage } from '../util/values/error-message.ts';
 import { withSortedKeys } from '../util/values/sorted-keys.ts';
 import type { Entry, EntryDefinition, EntryRuns } from './entry.ts';
+import { readReports, type BeatReport } from './reports.ts';
 import type { Run } from './run.ts';
 import { readStoredEntry, type StoredEntry } from './runs-file.ts';
 
@@ -44,12 +45,24 @@ export class SharedRuns {
   /**
    * Renews an entry's copy, and brings it up to date. Returns the copy if it has stayed as it was.
    *
-   * @param isKnown - false if the entry's runs are only a default, because the schedule file was missing
+   * @param isStale - given if the entry's runs are only a default, because the schedule file was missing. They then
+   * replace only a copy for which it is true.
    */
-  sync(entry: Entry, isKnown: boolean): Promise<EntryRuns | undefined> {
+  sync(entry: Entry, isStale?: (copy: EntryRuns) => boolean): Promise<EntryRuns | undefined> {
     const isOutdated = (copy: StoredEntry): boolean =>
-      isKnown && isNewer(entry, copy) && (copy.pending?.at ?? 0) <= entry.lastRunAt;
+      isStale?.(copy) ?? (isNewer(entry, copy) && (copy.pending?.at ?? 0) <= entry.lastRunAt);
     return this.#update(entry, (copy) => (copy === undefined || isOutdated(copy) ? runsOf(entry) : undefined));
+  }
+
+  /** Returns the latest report of any beat of this app. */
+  async lastReport(): Promise<BeatReport | undefined> {
+    if (this.#app.config.taskAlwaysEager) return undefined;
+    try {
+      return (await readReports(this.#app)).find(({ appName }) => appName === this.#app.name);
+    } catch (error) {
+      if (isOutage(error)) throw error;
+      return undefined;
+    }
   }
 
   /** Claims a run for this beat. Returns the copy instead if `isTaken` finds another beat's run in it. */

@@ -1,8 +1,9 @@
 /** Beats with schedule files of their own send each run once, and a beat without a file goes on from Redis. */
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
 import { FileScheduler } from '../../../src/beat/file-scheduler.ts';
+import { startReporting } from '../../../src/beat/reports.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { signals } from '../../../src/signals/signals.ts';
@@ -167,6 +168,70 @@ describe('a beat without a file', () => {
     now += HOUR;
     await start();
     await start({ ...entry(), ...file });
+    expect(await queued()).toBe(1);
+  });
+});
+
+describe('a nightly entry that has missed a run, in a beat without a file,', () => {
+  const nightly = (fields = {}): Settings => entry({ schedule: '0 3 * * *', ...fields });
+
+  /** Runs a beat that reports its state, as the command does. Returns a function that stops it. */
+  async function deploy(settings: Settings): Promise<() => Promise<void>> {
+    const beat = await start(settings);
+    const stopReporting = startReporting(autoClose(new Celeriac('shop', { brokerUrl })), () => beat.status());
+    onCleanup(stopReporting);
+    return async () => {
+      await tick(beat);
+      await Promise.all([beat.close(), stopReporting()]);
+    };
+  }
+
+  async function runFor(hours: number, settings: Settings): Promise<void> {
+    const stop = await deploy(settings);
+    now += hours * HOUR;
+    await stop();
+  }
+
+  beforeEach(() => {
+    const clock = jest.spyOn(Date, 'now').mockImplementation(() => now);
+    onCleanup(() => clock.mockRestore());
+  });
+
+  test.each<[string, Settings]>([
+    ['removed', {}],
+    ['given other arguments', nightly({ args: [2], options: { queue: 'other' } })],
+    ['given another hour', nightly({ schedule: '0 4 * * *', options: { queue: 'other' } })],
+  ])('waits for the next night if it was %s meanwhile', async (_how, between) => {
+    for (const settings of [nightly(), between, between]) await runFor(8, settings);
+    await runFor(1, nightly());
+    await runFor(1, nightly());
+    expect(await queued()).toBe(0);
+    await runFor(14, nightly());
+    expect(await queued()).toBe(1);
+  });
+
+  test('is sent if no beat was running', async () => {
+    for (const hours of [1, 1]) await runFor(hours, nightly());
+    now += 22 * HOUR;
+    await start(nightly());
+    expect(await queued()).toBe(1);
+  });
+
+  test("is sent if another region's beat comes back first from the same deploy", async () => {
+    await runFor(14.4, nightly());
+    now += HOUR / 6;
+    await runFor(0.02, nightly({ options: { queue: 'other' } }));
+    await start(nightly());
+    expect(await queued()).toBe(1);
+  });
+
+  test('is sent if a beat with other entries was running beside its own', async () => {
+    const stopOther = await deploy({});
+    now += HOUR;
+    await runFor(1, nightly());
+    now += 22 * HOUR;
+    await stopOther();
+    await start(nightly());
     expect(await queued()).toBe(1);
   });
 });
