@@ -55,6 +55,8 @@ export interface StartedWorker {
    * `'cold'`, running tasks are aborted instead. Idempotent.
    */
   stop(mode?: StopMode): Promise<void>;
+  /** Calls `stop()` at the end of an `await using`. */
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 const OPTIONS: readonly string[] = [
@@ -111,7 +113,8 @@ export async function startWorker(app: Celeriac, options: StartWorkerOptions = {
     ...(source === undefined ? {} : { source }),
   });
   await worker.start();
-  return { nodename, failure: worker.failure, stop: (mode = 'warm') => worker.stop(mode).finally(flushTelemetry) };
+  const stop = (mode: StopMode = 'warm'): Promise<void> => worker.stop(mode).finally(flushTelemetry);
+  return { nodename, failure: worker.failure, stop, [Symbol.asyncDispose]: stop };
 }
 
 /** Validates the arguments at run time, since JavaScript callers can pass any value. @throws ConfigError */

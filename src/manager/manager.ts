@@ -364,6 +364,11 @@ export class JobManager {
     return { store, backend, broker: this.app.broker };
   }
 
+  /** Calls `close()` at the end of an `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   /** Stops the background maintenance. The Redis connections belong to the app and stay open. Idempotent. */
   async close(): Promise<void> {
     const stopping = this.#components?.then(({ repair }) => repair.stop());

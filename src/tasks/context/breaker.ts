@@ -4,6 +4,7 @@
  * Counterpart: the `CircuitBreaker` decorator of Python applications.
  */
 import { CircuitOpenError } from '../../errors.ts';
+import { unsuppressed } from '../../util/values/inner-errors.ts';
 import { isOneOf, type ErrorKind } from '../outcome/failure.ts';
 import { isIgnore, isPause, isReject, isRetry } from '../outcome/predicates.ts';
 import { findCurrentTask } from './context.ts';
@@ -68,7 +69,7 @@ export function breakerPolicy(name: string, options: CircuitBreakerOptions): Cir
       !isReject(error) &&
       !isPause(error) &&
       (errors === undefined || isOneOf(error, errors));
-    return make(handleWhen(counts), { halfOpenAfter: resetAfter * 1000, breaker: new ConsecutiveBreaker(failures) });
+    return make(handleWhen((error) => counts(unsuppressed(error))), { halfOpenAfter: resetAfter * 1000, breaker: new ConsecutiveBreaker(failures) });
   };
   return {
     run: async (work) => {

@@ -13,6 +13,7 @@ import type { Returned } from '../../../../tasks/context/returned.ts';
 import { isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
 import { withoutAutoretry } from '../../../../tasks/retry.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
+import { unsuppressed } from '../../../../util/values/inner-errors.ts';
 import type { Activity } from './activity.ts';
 import { onImmediateReturn } from './immediate-return.ts';
 
@@ -237,7 +238,8 @@ export class Block {
       if (this.#interruption !== undefined) throw this.#interruption as unknown;
       this.#hasFinished = true;
       return result;
-    } catch (error) {
+    } catch (raised) {
+      const error = unsuppressed(raised);
       parent.#running?.delete(this);
       if (!this.#hasReturned) strays.delete(error);
       await stopIfCutOff();
