@@ -175,10 +175,16 @@ export class FileScheduler implements Scheduler {
    * Returns true if the copy's missed run is not to be made up, because another schedule had replaced the entry's. A beat
    * that was already there at the copy's last run has replaced nothing: it runs beside this one.
    */
-  #wasLeftOut(entry: Entry, { lastRunAt }: EntryRuns, { startedAt = Infinity, reportedAt, entries }: BeatReport): boolean {
+  #wasLeftOut(
+    entry: Entry,
+    { lastRunAt }: EntryRuns,
+    { startedAt = Infinity, reportedAt, entries }: BeatReport,
+  ): boolean {
     // An entry of that name is this one, another region's, or another version. Only the last leaves it overdue for long.
     const at = entries.some(({ name }) => name === entry.name) ? reportedAt - DEPLOY_MS : this.#now();
-    return startedAt > lastRunAt && at > lastRunAt && this.#checkDue({ entry, since: lastRunAt, checkAt: at }, at).isDue;
+    return (
+      startedAt > lastRunAt && at > lastRunAt && this.#checkDue({ entry, since: lastRunAt, checkAt: at }, at).isDue
+    );
   }
 
   /** Returns true if this beat is to send the run. Otherwise another beat has it, or Redis is unavailable. */

@@ -9,14 +9,16 @@ export interface Reply {
 }
 
 // A supervisor may signal all processes of a worker, which still has results to store. This process ends with it.
-for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR1', 'SIGUSR2']) process.on(signal, () => undefined);
+for (const signal of ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR1', 'SIGUSR2'])
+  process.on(signal, () => undefined);
 process.on('disconnect', () => process.exit());
 process.title = 'celeriac sqlite';
 
 const files = new Map<number, DatabaseSync>();
 const calls = {
   // As in Python, the file's views and triggers may have strings in double quotes.
-  open: (id: number, path: string) => void files.set(id, new DatabaseSync(path, { enableDoubleQuotedStringLiterals: true })),
+  open: (id: number, path: string) =>
+    void files.set(id, new DatabaseSync(path, { enableDoubleQuotedStringLiterals: true })),
   exec: (id: number, text: string) => files.get(id)?.exec(text),
   query(id: number, text: string, values: readonly Value[]) {
     const statement = (files.get(id) as DatabaseSync).prepare(text);

@@ -123,8 +123,7 @@ function identityOf(path: string): string | null {
 }
 
 function withBuffers(row: Record<string, unknown>): Row {
-  for (const [name, value] of Object.entries(row))
-    if (types.isUint8Array(value)) row[name] = Buffer.from(value);
+  for (const [name, value] of Object.entries(row)) if (types.isUint8Array(value)) row[name] = Buffer.from(value);
   return row;
 }
 

@@ -22,7 +22,11 @@ export function instantsOf(wallTime: number, zone: string): readonly [first: num
   return first === last ? [first] : [first, last];
 }
 
-export function instantOf(wallTime: number, zone: string, disambiguation: 'compatible' | 'earlier' | 'later' = 'compatible'): number {
+export function instantOf(
+  wallTime: number,
+  zone: string,
+  disambiguation: 'compatible' | 'earlier' | 'later' = 'compatible',
+): number {
   const whole = Math.floor(wallTime);
   const time = new Temporal.ZonedDateTime(BigInt(whole) * 1_000_000n, '+00:00').toPlainDateTime();
   return time.toZonedDateTime(zone, { disambiguation }).epochMilliseconds + (wallTime - whole);

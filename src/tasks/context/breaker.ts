@@ -69,7 +69,10 @@ export function breakerPolicy(name: string, options: CircuitBreakerOptions): Cir
       !isReject(error) &&
       !isPause(error) &&
       (errors === undefined || isOneOf(error, errors));
-    return make(handleWhen((error) => counts(unsuppressed(error))), { halfOpenAfter: resetAfter * 1000, breaker: new ConsecutiveBreaker(failures) });
+    return make(
+      handleWhen((error) => counts(unsuppressed(error))),
+      { halfOpenAfter: resetAfter * 1000, breaker: new ConsecutiveBreaker(failures) },
+    );
   };
   return {
     run: async (work) => {

@@ -1,7 +1,8 @@
 /** Workers that a program starts itself. */
-import { beforeEach, expect, test } from '@jest/globals';
-import { Celeriac, startWorker, type StartWorkerOptions } from '../../../src/index.ts';
+import { beforeEach, expect, jest, test } from '@jest/globals';
+import { Celeriac, JobManager, startWorker, type StartWorkerOptions } from '../../../src/index.ts';
 import type { Settings } from '../../../src/config/config.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { freePort } from '../../support/redis.ts';
@@ -38,6 +39,38 @@ test('startWorker rejects a queue name and handler in place of an app', async ()
   newApp();
   const start = startWorker as unknown as (queue: string, handler: () => void) => Promise<unknown>;
   await expect(start('mails', () => undefined)).rejects.toThrow('startWorker: the first argument must be your app');
+});
+
+test.each([startWorker, startTestWorker])('await using stops the worker of %p', async (start) => {
+  {
+    await using worker = await start(newApp(), { hostname: 'used@here' });
+    expect(await app.control.ping({ destination: [worker.nodename], timeout: 30 })).toHaveLength(1);
+  }
+  expect(await app.control.ping({ timeout: 0.2 })).toEqual([]);
+});
+
+test('await using closes a JobManager, and then its app', async () => {
+  const closed: string[] = [];
+  {
+    await using shop = new Celeriac('shop', { brokerUrl: url, resultBackend: url });
+    await using jobs = new JobManager(shop);
+    for (const [name, each] of Object.entries({ shop, jobs }))
+      jest.spyOn(each, 'close').mockImplementation(async () => void closed.push(name));
+  }
+  expect(closed).toEqual(['jobs', 'shop']);
+});
+
+test("the caller of a step catches the step's own error, although a release has failed too", async () => {
+  const charge = newApp().task('charge', { bind: true }, (task) =>
+    task
+      .step('pay', async () => {
+        await using _card = { [Symbol.asyncDispose]: () => Promise.reject(new Error('not closed')) };
+        throw new RangeError('declined');
+      })
+      .catch((error: Error) => error.stack),
+  );
+  await using _worker = await startTestWorker(app);
+  expect(await (await charge.delay()).get({ timeout: 60 })).toMatch(/^RangeError: declined.*not closed$/su);
 });
 
 test.each([0, 0.5])('startWorker runs tasks with a concurrency of %p', async (concurrency) => {

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { TaskRevokedError } from '../../../src/errors.ts';
 import { currentTask, type TaskContext } from '../../../src/tasks/context/context.ts';
 import { type RunOutcome } from '../../../src/tasks/outcome/outcome.ts';
-import { Ignore, Reject } from '../../../src/tasks/outcome/predicates.ts';
+import { Ignore, Pause, Reject } from '../../../src/tasks/outcome/predicates.ts';
 import { runTask } from '../../../src/tasks/trace.ts';
 import { bench, type Bench } from './runtime.ts';
 
@@ -25,6 +25,46 @@ const runBench = async ({ definition, context }: Bench, args: unknown[] = [], kw
 const throws = (value: unknown) => () => {
   throw value;
 };
+
+describe('a handler that throws while the release of a resource fails', () => {
+  const using = (thrown: (task: TaskContext) => unknown) => async (task: TaskContext) => {
+    await using _connection = { [Symbol.asyncDispose]: () => Promise.reject(new Error('not closed')) };
+    await using _transaction = { [Symbol.asyncDispose]: () => Promise.reject(new Error('not rolled back')) };
+    throw await thrown(task);
+  };
+  const declined = using(() => new RangeError('declined'));
+
+  test('fails with its own error, and the traceback names each release', async () => {
+    expect(await run(declined, { bind: true, throws: [RangeError] })).toMatchObject({
+      exception: { excType: 'RangeError', excArgs: ['declined'] },
+      traceback: expect.stringMatching(/declined.*release failed: Error: not rolled back\n.*: Error: not closed$/su),
+      isExpected: true,
+    });
+  });
+
+  test.each<[kind: string, what: string, handler: (task: TaskContext) => unknown]>([
+    ['retry', 'an error in autoretryFor', declined],
+    ['retry', 'retry()', using((task) => task.retry())],
+    ['ignored', 'Ignore', using(() => new Ignore())],
+    ['rejected', 'Reject', using(() => new Reject())],
+    ['paused', 'Pause', using(() => new Pause())],
+  ])('ends as %s after %s, and logs the release', async (kind, _what, handler) => {
+    const own = bench(handler, { bind: true, autoretryFor: [RangeError] });
+    expect(await runBench(own)).toMatchObject({ kind });
+    expect(own.runtime.lines).toMatchObject([{ level: 'warn', error: { message: 'not closed' } }]);
+  });
+
+  test('shows all errors if it has thrown a text', async () => {
+    expect(
+      await run(
+        using(() => 'declined'),
+        { bind: true },
+      ),
+    ).toMatchObject({
+      traceback: expect.stringMatching(/Includes: declined\n.*not rolled back\n.*not closed$/u),
+    });
+  });
+});
 
 describe('a handler that returns', () => {
   test.each<[what: string, handler: () => unknown, value: unknown]>([

@@ -10,6 +10,7 @@ test.each<[string, unknown, string[]]>([
   ['a renamed subclass', Object.assign(all(new Error('a')), { name: 'Several' }), [': Error: a']],
   ["a step's stored copy", { name: 'AggregateError', errors: [{ name: 'Error', message: 'a' }] }, [': Error: a']],
   ['values that are no errors', all('a', null, { token: 'hunter2' }), [': a', ': null', ': an object']],
+  ['a SuppressedError', new SuppressedError(new Error('b'), new Error('a')), [': Error: a', ': Error: b']],
   ['more than five errors', all(1, 2, 3, 4, 5, 6, 7), [': 1', ': 2', ': 3', ': 4', ': 5', ' 2 more']],
   ['a long message', all('a'.repeat(5000)), [`: ${'a'.repeat(1000)}`]],
   ['an error that includes itself', circular, [': AggregateError']],
