@@ -142,9 +142,8 @@ export class ClusterState {
       parent.children.add(uuid);
       return;
     }
-    const waiting = this.#orphans.get(parentId) ?? [];
+    const waiting = this.#orphans.getOrInsert(parentId, []);
     if (!waiting.includes(uuid)) waiting.push(uuid);
-    this.#orphans.set(parentId, waiting);
     dropOldest(this.#orphans, this.#options.maxTasks ?? 10_000);
   }
 }

@@ -62,8 +62,7 @@ export class Signal<Payload extends SignalPayload> {
 
   constructor(name: string) {
     this.name = name;
-    this.#links = linksByName.get(name) ?? [];
-    linksByName.set(name, this.#links);
+    this.#links = linksByName.getOrInsert(name, []);
   }
 
   /** True if at least one receiver is connected, for any sender. */

@@ -58,8 +58,7 @@ export function stopOnSignals(options: ShutdownOptions): ShutdownHandle {
   let stage = 0;
   let exitCode = EX_OK;
   let interrupts = 0;
-  let fail: (error: unknown) => void = () => undefined;
-  const failed = new Promise<never>((_resolve, reject) => (fail = reject));
+  const { promise: failed, reject: fail } = Promise.withResolvers<never>();
 
   const stop = (mode: ShutdownMode, signal: NodeJS.Signals | null): void => {
     worker.stop(mode, signal).then(() => exit(exitCode), fail);

@@ -83,7 +83,6 @@ function perOutlet<T>(current: () => Connection, create: (outlet: Outlet, connec
   return () => {
     const connection = current();
     const outlet = connection.outlet();
-    if (!created.has(outlet)) created.set(outlet, create(outlet, connection));
-    return created.get(outlet) as T;
+    return created.getOrInsertComputed(outlet, () => create(outlet, connection));
   };
 }

@@ -73,6 +73,5 @@ const byWorker = new WeakMap<AbortSignal, OpenBatches>();
 export function openBatchesOf(context: TaskContext): OpenBatches | undefined {
   const { stopping } = partsOf(context).runtime;
   if (stopping === undefined || context.request.calledDirectly) return undefined;
-  if (!byWorker.has(stopping)) byWorker.set(stopping, new OpenBatches(stopping));
-  return byWorker.get(stopping);
+  return byWorker.getOrInsertComputed(stopping, () => new OpenBatches(stopping));
 }

@@ -20,8 +20,7 @@ export function dropConditions({ drops = [], tasks = [], nowMs }: Symptoms): Con
   const byName = new Map<string | null, Drop[]>();
   for (const drop of drops) {
     if (nowMs - drop.atMs > THRESHOLDS.staleMs) continue;
-    if (!byName.has(drop.name)) byName.set(drop.name, []);
-    byName.get(drop.name)?.push(drop);
+    byName.getOrInsert(drop.name, []).push(drop);
   }
   return [...byName].flatMap(([name, own]) => {
     const [first, last] = [own[0], own.at(-1)] as [Drop, Drop];

@@ -14,12 +14,10 @@ export function hashOf(text: string): bigint {
 export function contentOf(value: unknown, seen: SeenContents): string | null {
   if (typeof value === 'function') return null;
   if (typeof value !== 'object' || value === null) return JSON.stringify(String(value));
-  let hash = seen.get(value);
-  if (hash === undefined) {
+  return seen.getOrInsertComputed(value, () => {
     const text = textOf(value);
-    seen.set(value, (hash = text === '{}' ? null : hashOf(text).toString(16)));
-  }
-  return hash;
+    return text === '{}' ? null : hashOf(text).toString(16);
+  });
 }
 
 function textOf(value: object): string {

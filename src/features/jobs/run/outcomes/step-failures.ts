@@ -140,7 +140,7 @@ export class StepFailures {
     if (timeout === 'last') this.#timedOut.add(name);
     if (timeout === null || typeof error !== 'object' || error === null) return;
     // A step around the wait may throw the same error.
-    this.#timeouts.set(error, (this.#timeouts.get(error) ?? new Set<number | undefined>()).add(failure.order));
+    this.#timeouts.getOrInsert(error, new Set()).add(failure.order);
   }
 
   #store(name: string, failures: readonly StepFailure[]): Promise<void> {

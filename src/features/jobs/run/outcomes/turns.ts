@@ -29,10 +29,9 @@ export class Turns {
   }
 
   expect({ order, item }: Pick<Turn, 'order' | 'item'>): void {
-    const orders = this.#expected.get(item) ?? [];
+    const orders = this.#expected.getOrInsert(item, []);
     const index = countAbove(orders, order);
     if (orders[index] !== order) orders.splice(index, 0, order);
-    this.#expected.set(item, orders);
   }
 
   dismiss({ order, item }: Pick<Turn, 'order' | 'item'>): void {
