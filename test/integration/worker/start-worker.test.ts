@@ -67,7 +67,7 @@ test("the caller of a step catches the step's own error, although a release has 
         await using _card = { [Symbol.asyncDispose]: () => Promise.reject(new Error('not closed')) };
         throw new RangeError('declined');
       })
-      .catch((error: Error) => error.stack),
+      .catch((error: unknown) => (error as Error).stack),
   );
   await using _worker = await startTestWorker(app);
   expect(await (await charge.delay()).get({ timeout: 60 })).toMatch(/^RangeError: declined.*not closed$/su);
