@@ -128,7 +128,7 @@ export class Authenticator {
       ({ payload } = await jwtVerify(token, keyFor, {
         algorithms: [...(secret === null ? [] : SECRET_ALGORITHMS), ...(keySet === null ? [] : PUBLIC_ALGORITHMS)],
         clockTolerance: CLOCK_TOLERANCE_SECONDS,
-        requiredClaims: ['sub', 'exp'],
+        requiredClaims: ['exp'],
         ...(issuer === null ? {} : { issuer }),
       }));
     } catch (cause) {
@@ -141,7 +141,9 @@ export class Authenticator {
     // audience is configured, the manager cannot tell whether it is meant, so it rejects the token.
     if (audience === null && payload.aud !== undefined)
       throw invalidToken(`it names an audience ("aud"), and ${AUDIENCE_SETTING} is not set`);
-    if (audience !== null && ![payload.aud].flat().includes(audience))
+    // An access token of Amazon Cognito has no `aud`, and names its app client instead.
+    const { aud = payload['token_use'] === 'access' ? payload['client_id'] : undefined } = payload;
+    if (audience !== null && ![aud].flat().includes(audience))
       throw invalidToken(`its audience ("aud") is not the one in ${AUDIENCE_SETTING}`);
     if (TYPE_CLAIMS.some((claim) => textOrNull(payload[claim])?.toLowerCase() === 'refresh'))
       throw invalidToken('it is a refresh token. Send an access token');
@@ -149,8 +151,10 @@ export class Authenticator {
   }
 
   #principalOf(payload: JWTPayload): Principal {
-    const user = userOf(payload.sub);
-    if (user === null) throw new UnauthenticatedError('the token names no user');
+    // Simple JWT has no `sub`. Only in its access tokens is `user_id` a login: an app may sign links in mails with the same secret.
+    const { sub = payload['token_type'] === 'access' ? payload['user_id'] : undefined } = payload;
+    const user = userOf(sub);
+    if (user === null) throw invalidToken('it names no user ("sub")');
     const { celeriacManagerJwtRoleClaim: adminClaim, celeriacManagerJwtViewerClaim: viewerClaim } = this.#config;
     const claimHasRole = (claim: string | null, name: Role): boolean =>
       claim !== null && [payload[claim]].flat().includes(name);

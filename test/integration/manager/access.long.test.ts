@@ -170,6 +170,30 @@ test.each<[object, number]>([
   expect((await ask(server, '/me', { authorization: `Bearer ${token}` })).status).toBe(expected);
 });
 
+test.each<[object, string | null, string | number]>([
+  [{ token_type: 'access', user_id: 7 }, null, '7'],
+  [{ token_type: 'access', user_id: 7, sub: 'ann' }, null, 'ann'],
+  [{ token_type: 'access', user_id: 7, sub: null }, null, 401],
+  [{ token_type: 'verify', user_id: 7 }, null, 401],
+  [{ user_id: 7 }, null, 401],
+  [{ sub: 'ann', token_use: 'access', client_id: 'jobs' }, 'jobs', 'ann'],
+  [{ sub: 'ann', token_use: 'access', client_id: 'jobs' }, null, 'ann'],
+  [{ sub: 'ann', token_use: 'access', client_id: 'wiki' }, 'jobs', 401],
+  [{ sub: 'ann', token_use: 'access', client_id: 'jobs', aud: 'wiki' }, 'jobs', 401],
+  [{ sub: 'ann', client_id: 'jobs' }, 'jobs', 401],
+])(
+  'only an access token may name its user or audience otherwise: %j for %j gives %j',
+  async (claims, aud, expected) => {
+    const server = await start({ celeriacManagerJwtSecret: SECRET, celeriacManagerJwtAudience: aud });
+    const token = await new SignJWT({ ...claims })
+      .setProtectedHeader({ alg: 'HS256' })
+      .setExpirationTime('1h')
+      .sign(new TextEncoder().encode(SECRET));
+    const { status, body } = await ask(server, '/me', { authorization: `Bearer ${token}` });
+    expect(body['user'] ?? status).toBe(expected);
+  },
+);
+
 test('the secret of tokens needs 32 bytes', async () => {
   await expect(start({ celeriacManagerJwtSecret: 'x'.repeat(31) })).rejects.toThrow('must have 32 bytes or more');
   await expect(start({ celeriacManagerJwtSecret: 'é'.repeat(16) })).resolves.toBeDefined();
