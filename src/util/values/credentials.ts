@@ -96,7 +96,8 @@ function maskedError(error: Error, inner: (item: unknown) => unknown): Error {
   const kept = ownData(error);
   const own = Object.getOwnPropertyNames(error).filter((key) => Object.hasOwn(kept, key) || !isEnumerable(error, key));
   const before = entriesOf(error, [...new Set(['name', 'message', 'stack', ...own])]);
-  const after = maskedEntries(before, inner);
+  // Drizzle's errors have the values of their statement, without names.
+  const after = maskedEntries(before, inner, own.includes('query') ? 'params' : undefined);
   if (after === undefined && kept === error) return error;
   const copy = Object.setPrototypeOf(new Error(), Object.getPrototypeOf(error) as object) as Error;
   for (const [key, value] of (after ?? before) as [string, unknown][]) {
@@ -120,9 +121,14 @@ function entriesOf(holder: object, keys: readonly PropertyKey[]): Entry[] {
 }
 
 /** Returns undefined if no value has changed. */
-function maskedEntries(entries: readonly Entry[], inner: (item: unknown) => unknown): Entry[] | undefined {
+function maskedEntries(
+  entries: readonly Entry[],
+  inner: (item: unknown) => unknown,
+  secretKey?: string,
+): Entry[] | undefined {
   const isName = (name: unknown): boolean =>
-    typeof name === 'string' && /^[\w .[\]-]{1,100}$/u.test(name) && isCredentialName(name, secretNames);
+    typeof name === 'string' &&
+    (name === secretKey || (/^[\w .[\]-]{1,100}$/u.test(name) && isCredentialName(name, secretNames)));
   const after = entries.map(([key, item], index): Entry => {
     // A label precedes its value in ['Cookie', '...'], and in { name: 'Cookie', value: '...' }.
     const isLabeled =

@@ -1,5 +1,6 @@
 /** Masks secrets in strings that are stored or shown: the Python `repr` of arguments and results, and error messages. */
 import { cutText } from './cut-text.ts';
+import { maskWebhooks } from './masked-url.ts';
 import { isCredentialName, isSecretName, isSecretLabel, mayNameCredential, type SecretNames } from './secret-names.ts';
 import {
   closingQuotes,
@@ -9,10 +10,12 @@ import {
   endOfEncoded,
   endOfHeader,
   endOfLiteral,
+  endOfMessage,
   type ValueContext,
 } from './value-ends.ts';
 
 export const STARS = '********';
+const FAILED_QUERY = 'Failed query: ';
 
 /** One way to write a name and its value. */
 interface Notation {
@@ -121,6 +124,15 @@ const NOTATIONS: readonly Notation[] = [
     endOf: endOfElement,
     mask: STARS,
   },
+  {
+    // Drizzle's errors list the values of a statement without their names.
+    pattern: /(?:\n|\\n)(params): /gu,
+    signs: [FAILED_QUERY],
+    isSecret: () => true,
+    isCredential: () => true,
+    endOf: endOfMessage,
+    mask: STARS,
+  },
 ];
 
 /** A password can contain an unencoded `/`, unless it then reads as a port and a path or query: `https://host:8080/@ann`. */
@@ -128,13 +140,18 @@ const URL_PASSWORD =
   /(:\/\/[^\s:/@'"[]*:)(?!\d{1,5}\?[\w.%[\]-]{1,100}=)(?:[^\s/'"]+|(?!\d{1,5}[/?#,;])[^\s/@'"]{0,256}\/[^\s@'"]{0,256}(?:@[^\s/'"]{0,256})?)@/gu;
 /** Secrets that are recognized without a name: a bearer token, a JSON Web Token, the key or signature in a query, a token as a URL's user, and curl's password. */
 const TOKEN =
-  /(?<=\bBearer )[\w.~+/=-]{16,}|\beyJ[\w-]{8,}\.eyJ[\w.-]*|(?<=[?&](?:key|sig)=)[\w%+/=-]{16,}|(?<=\bcurl .{0,500}(?:-u|--user) ['"]?[^\s:]{1,100}:)[^\s'"]+|(?<=https:\/\/)(?:gh[pousr]_\w+(?=[:@])|[\w-]{24,}(?=@))/gu;
+  /(?<=\bBearer )[\w.~+/=-]{16,}|\beyJ(?:(?!-eyJ)[\w-]){8,}\.eyJ[\w.-]*|(?<=[?&](?:key|sig)=)[\w%+/=-]{16,}|(?<=\bcurl .{0,500}(?:-u|--user) ['"]?[^\s:]{1,100}:)[^\s'"]+|(?<=https:\/\/)(?:gh[pousr]_\w+(?=[:@])|[\w-]{24,}(?=@))/gu;
 /** The closing quote of a name in JSON, which is escaped if that JSON is inside a string. */
 const JSON_QUOTE = /\\{0,2}"(?=[:,]\s*$)/u;
 /** Matches the start of a text such as `task "get_token": no such user`, in which the quoted name is no key. */
 const QUOTED_SUBJECT = /^(?:task|step) "[^"]*": [^'"\\[{]/u;
 /** How often a text is scanned for nested values. Beyond that, all the rest is masked, which keeps the time linear. */
 const MAX_SCANS = 8;
+/** A string of several megabytes exhausts the stack of a pattern. This much of its text is then kept. */
+const SAFE_LENGTH = 2 ** 19;
+/** A parser's token, as in `Unexpected token: ","`, or the placeholder of a statement, as in `password = $1`. */
+const NO_SECRET =
+  /^(?:\p{P}$|(\\{0,2}['"`])[!-/:-@[-`{-~]\1(?:$|[.:;]?\s+[a-z(])|\$\d{1,3}(?:;?$|\s+(?:where|and|or|returning|limit|order)\b))/iu;
 
 /**
  * Truncates a string to `maxLength` characters, and masks passwords in URLs, tokens, and values whose names look like
@@ -150,7 +167,8 @@ export function maskedText(input: string, maxLength: number, secretNames: Secret
 
 /** Like `maskedText`, but only for the names of credentials, and each mask ends with its secret. */
 export function textWithoutCredentials(text: string, secretNames: SecretNames): string {
-  if (!mayNameCredential(text, secretNames) && !text.includes('://') && !text.includes('eyJ')) return text;
+  if (!mayNameCredential(text, secretNames) && !['://', 'eyJ', FAILED_QUERY].some((sign) => text.includes(sign)))
+    return maskWebhooks(text);
   return maskedStart(text, Infinity, {
     isSecret: (name, { isCredential = isCredentialName }) => isCredential(name, secretNames),
     isFinal: true,
@@ -158,10 +176,17 @@ export function textWithoutCredentials(text: string, secretNames: SecretNames): 
 }
 
 function maskedStart(input: string, maxLength: number, rules: Rules): string {
-  const text = cutText(
-    input.includes('://') ? input.slice(0, 2 * maxLength).replace(URL_PASSWORD, '$1**@') : input,
-    maxLength,
-  );
+  try {
+    return maskedPart(input, maxLength, rules);
+  } catch {
+    return `${maskedPart(input, Math.min(maxLength, SAFE_LENGTH), rules)}...`;
+  }
+}
+
+function maskedPart(input: string, maxLength: number, rules: Rules): string {
+  // The cut must not make a URL's secret unrecognizable.
+  const longer = maskWebhooks(input.slice(0, 2 * maxLength));
+  const text = cutText(longer.includes('://') ? longer.replace(URL_PASSWORD, '$1**@') : longer, maxLength);
   let masked = '';
   let done = 0;
   for (const { start, end, mask } of findSecrets(text, rules)) {
@@ -223,7 +248,8 @@ function findSecrets(text: string, { isSecret, isFinal }: Rules): { start: numbe
       budget -= end - start;
       // Masked JSON stays JSON, because a caller may parse the message of an error.
       const mask = notation.mask.replaceAll("'", JSON_QUOTE.exec(match[0])?.[0] ?? "'");
-      if (end > start && text.slice(start, end) !== `"${STARS}"`) found.push({ start, end, mask });
+      const value = text.slice(start, end);
+      if (value !== '' && value !== `"${STARS}"` && !NO_SECRET.test(value)) found.push({ start, end, mask });
     }
   }
   return found.sort((a, b) => a.start - b.start);

@@ -8,14 +8,22 @@ import { isSecretLabel, isSecretName, type SecretNames } from './secret-names.ts
 
 const MASK = '**';
 
+/** The path of a Slack, Discord or Telegram URL, which ends with a token. Some clients report it without its host. */
+const WEBHOOK =
+  /(\/(?:(?:services|workflows|triggers|commands|actions)\/[TE][A-Z\d]{7,15}(?:\/[A-Z\d]{1,30}){1,2}\/|webhooks\/\d{17,20}\/|bot\d{5,16}(?::|%3A)))[\w-]{12,500}/gu;
+
+export function maskWebhooks(text: string): string {
+  return text.replace(WEBHOOK, `$1${MASK}`);
+}
+
 /**
- * Replaces every password in a URL, or in several URLs joined by `;`, with `**`. Other strings are returned unchanged.
+ * Replaces every password or token in a URL, or in several URLs joined by `;`, with `**`. Other strings are returned unchanged.
  */
 export function maskUrl(text: string, secretNames: SecretNames = []): string {
   if (!text.includes('://')) return text;
   // Split a list of URLs only at a `;` that is followed by a scheme such as `redis://`. A password may contain an
   // unencoded `;`, and splitting there would leave part of it unmasked.
-  return text
+  return maskWebhooks(text)
     .split(/;(?=\s*[\w+.-]+:\/\/)/u)
     .map((url) => maskOne(url, secretNames))
     .join(';');
@@ -39,7 +47,7 @@ function maskOne(url: string, secretNames: SecretNames): string {
 }
 
 function maskQuery(query: string, secretNames: SecretNames): string {
-  return query.replace(/([?&]([^=&]*)=)[^&]*/gu, (parameter, start: string, name: string) =>
+  return query.replace(/([?&]([^=&?]*)=)[^&]*/gu, (parameter, start: string, name: string) =>
     isSecretName(name, secretNames) ? start + MASK : parameter,
   );
 }

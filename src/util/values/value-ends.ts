@@ -1,7 +1,7 @@
 /**
  * Finds where a value ends in a `repr` or an error message, so that masking removes the value and nothing after it.
  * Each function takes the index at which the value starts. Where the syntax is ambiguous, it returns the later end,
- * unless the context `isFinal`.
+ * unless the context `isFinal`. None may read far beyond the end that it returns, or masking takes quadratic time.
  */
 
 /** The start of another `name=value` pair in a query, a connection string or a log line. */
@@ -24,8 +24,9 @@ const DOUBLED_ESCAPE = /\\\\\\?./uy;
 const END_OF_JSON_STRING = /(?<==)"(?:, ?"|[\]}]{1,9}$)/uy;
 /** The word before the credentials, as in `Bearer abc`. */
 const SCHEME = /(?:basic|bearer|digest|token|api-?key|key|negotiate|ntlm|oauth) +/iuy;
+const ANY_SCHEME = /[A-Za-z][\w-]{0,19} +/uy;
 /** A header's first word, with its further parameters or cookies: `user="a b", response="c"`, `a=1; b=2`. */
-const HEADER_WORD = /(?:"[^"]*"|[,;] +(?=[\w.%-]{1,100}=)|\S)*/uy;
+const HEADER_WORD = /(?:=\\?"[^"\n]*"?|\\"[^"\n]{0,500}"|[,;] +(?=[\w.%-]{1,100}=)|\\[^nr\s]|[^\s'"\\])*/uy;
 /** Two plain words, as in `Authorization: declined by issuer`. */
 const PROSE = /[A-Za-z][a-z]{0,15},? (?:[a-z]{1,12}(?![\w=+/-])|\()/uy;
 /** A space after a string or a container. A brace may still belong to the value, as in `[Object: null prototype] {`. */
@@ -60,16 +61,21 @@ export function closingQuotes(text: string): Uint32Array {
 }
 
 export function endOfHeader(text: string, start: number, { name, isFinal }: ValueContext): number {
-  const value = matchAt(HEADER_VALUE, text, start) ?? '';
-  if (isFinal !== true) return start + value.length;
-  let scheme = matchAt(SCHEME, value, 0);
+  if (isFinal !== true) return start + (matchAt(HEADER_VALUE, text, start)?.length ?? 0);
+  let scheme = matchAt(SCHEME, text, start);
   // These two names are also ordinary words, and any word can be the scheme of an authorization.
   if (scheme === undefined && /(?:authorization|^cookie)$/iu.test(name)) {
-    if (matchAt(PROSE, value, 0) !== undefined) return start;
-    scheme = /^[A-Za-z][\w-]{0,19} +/u.exec(value)?.[0];
+    if (matchAt(PROSE, text, start) !== undefined) return start;
+    scheme = matchAt(ANY_SCHEME, text, start);
   }
-  const at = scheme?.length ?? 0;
-  return start + at + (matchAt(HEADER_WORD, value, at)?.length ?? 0);
+  const at = start + (scheme?.length ?? 0);
+  return at + (matchAt(HEADER_WORD, text, at)?.length ?? 0);
+}
+
+/** Returns the end of an error's message, which is followed by the frames of its stack. */
+export function endOfMessage(text: string, start: number): number {
+  const length = text.slice(start).search(/(?:\n|\\{1,2}n) {4,20}at /u);
+  return length < 0 ? text.length : start + length;
 }
 
 export function endOfEncoded(text: string, start: number): number {

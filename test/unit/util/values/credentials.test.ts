@@ -1,6 +1,9 @@
 /** Credentials are masked in what a process writes about its work, and other data is left as it is. */
 import { expect, test } from '@jest/globals';
+import * as fc from 'fast-check';
 import { addSecretNames, withoutCredentials } from '../../../../src/util/values/credentials.ts';
+import { maskedText } from '../../../../src/util/values/masked-text.ts';
+import { maskUrl } from '../../../../src/util/values/masked-url.ts';
 
 const STARS = '********';
 
@@ -61,12 +64,17 @@ test.each([
   'Authorization: «SSWS 00abc» gave 401',
   'Authorization: «Digest user="a b", response="c"» gave 401',
   'X-Api-Key: «abc» was rejected',
+  'tried password = «$1abc» for ann',
+  "tried password = «'$1'» for ann",
+  "Unexpected token: «',a'» in row 7",
+  'Failed query: select $1, $2\nparams: «abc,two\nlines»',
+  'Error: Failed query: select $1\nparams: «abc»\n    at run (/app/db.js:1:2)',
   'Cookie: «a=1; b=2» has expired',
   'git clone https://«ghp_abc»@github.com/a/b failed',
   'Command failed: curl -s -u bob:«hunter2» https://host:8080/a',
   'GET https://a.blob.core.windows.net/b?sv=2024&sig=«Zm9vYmFyYmF6cXV4%2Bc2%3D»&se=1 failed',
 ])('a mask ends with its secret: %s', (text) => {
-  const masked = text.replace(/«('?).*»/u, `$1${STARS}$1`);
+  const masked = text.replace(/«('?).*»/su, `$1${STARS}$1`);
   expect(withoutCredentials(text.replace(/[«»]/gu, ''))).toBe(masked);
 });
 
@@ -110,6 +118,100 @@ test('the copy of an error keeps its class and its other properties, and the ori
   ]);
   expect(copy.stack).toBe(error.stack?.replace('=abc', `=${STARS}`));
   expect(error.cause).toEqual({ headers: { cookie: 'a=b' } });
+});
+
+test("the values of a failed statement are masked in all parts of Drizzle's error", () => {
+  const [query, params] = ['update "users" set "hash" = $1 where "id" = $2', ['hunter2', 7]];
+  const error = Object.assign(new Error(`Failed query: ${query}\nparams: ${params.join()}`), { query, params });
+  const copy = withoutCredentials(error) as typeof error;
+  expect([copy.message, copy.query, copy.params]).toEqual([`Failed query: ${query}\nparams: ${STARS}`, query, STARS]);
+  expect(copy.stack).toBe(error.stack?.replace('hunter2,7', STARS));
+  expect(JSON.parse(withoutCredentials(JSON.stringify({ error: error.message, n: 1 })))).toEqual({
+    error: copy.message,
+    n: 1,
+  });
+  expect(maskedText(String.raw`Error('Failed query: select $1\nparams: abc')`, 1024, [])).toBe(
+    String.raw`Error('Failed query: select $1\nparams: ${STARS}')`,
+  );
+});
+
+test.each([
+  'https://hooks.slack.com/services/T0000000/B0000000/«»',
+  'https://hooks.slack.com/workflows/T0000000/A0000000/123456789012345678/«»',
+  'https://hooks.slack.com/triggers/E0000000/1234567890123/«»',
+  'https://discord.com/api/v10/webhooks/100000000000000000/«»?wait=true',
+  'https://api.telegram.org/bot100000000:«»/sendMessage',
+])('the token of a webhook is masked, also without the host: %s', (form) => {
+  const [url, masked] = [form.replace('«»', 'Xq7Lm2Vb9RpT4sWz8Nc'), form.replace('«»', '**')];
+  expect([withoutCredentials(url), maskedText(url, 1024, []), maskUrl(url)]).toEqual([masked, masked, masked]);
+  expect(withoutCredentials(new URL(url).pathname)).toBe(new URL(masked).pathname);
+});
+
+test.each([
+  'Unexpected token: "," in row 7',
+  "Unexpected token: '}'",
+  'update users set password = $1 where id = $2',
+  'update users set token = $1, password = $12;',
+  'the params: 1, 2\nparams: 3',
+  'GET https://shop.test/api/webhooks/12/deliveries-of-today',
+])('neither a log nor the history masks %j', (text) => {
+  expect([withoutCredentials(text), maskedText(text, 1024, [])]).toEqual([text, text]);
+});
+
+test('a long header is masked to its end', () => {
+  expect(withoutCredentials(`Authorization: Negotiate ${'a'.repeat(9000)} gave 401`)).toBe(
+    `Authorization: ${STARS} gave 401`,
+  );
+});
+
+const PIECES = [
+  'Authorization: |Cookie:|declined by |token|token=|--password |<token>|Bearer |eyJ|curl -u |https://|/bot12345:',
+  'Failed query: |\nparams: |%3D|$1|a|я|\\n|, |: |\n| |\\|\'|"|`|=|:|;|?|&|@|/|.|-|(|[|{|}|]|)',
+].flatMap((row) => row.split('|'));
+const pieces = fc.array(fc.constantFrom(...PIECES), { minLength: 1, maxLength: 4 }).map((all) => all.join(''));
+const maskers = [withoutCredentials, (text: string) => maskedText(text, Infinity, []), maskUrl];
+
+test('masking takes linear time, whatever a text repeats', async () => {
+  const microseconds = (text: string): number => {
+    const before = process.threadCpuUsage();
+    for (const mask of maskers) mask(text);
+    return process.threadCpuUsage(before).user;
+  };
+  await fc.assert(
+    fc.property(pieces, pieces, (start, piece) => {
+      const timeOf = (length: number): number => microseconds(start + piece.repeat(length / piece.length));
+      if (timeOf(20_000) > 20_000) expect(timeOf(160_000)).toBeLessThan(Math.max(500_000, 24 * timeOf(20_000)));
+    }),
+    {
+      seed: 3,
+      numRuns: 150,
+      endOnFailure: true,
+      examples: [
+        ['a', ' Authorization: declined by issuer;'],
+        ['a', ' Cookie: a=b'],
+        [' ', 'eyJ-'],
+        ['https://', '?'],
+      ],
+    },
+  );
+});
+
+test('masking neither throws nor reveals a secret, however long a value is', async () => {
+  await fc.assert(
+    fc.property(pieces, fc.constantFrom('a', 'я', '\\a'), (start, filler) => {
+      const text = `token="hunter2"\n${start}${filler.repeat(9e6)}`;
+      expect(withoutCredentials(text).slice(0, 16)).toMatch(/^token='\*{8}'/u);
+    }),
+    {
+      seed: 3,
+      numRuns: 4,
+      endOnFailure: true,
+      examples: [
+        ['{"file": "', 'a'],
+        ['Cookie: ', 'я'],
+      ],
+    },
+  );
 });
 
 test('objects that all refer to each other are shown once each', () => {
