@@ -10,19 +10,19 @@ const BASE_BYTES = 64 * 1024 * 1024;
 const BYTES_PER_INPUT_BYTE = 32;
 
 export class Budget {
-  readonly #memory = new DecodeMemory();
+  readonly memory = new DecodeMemory();
   #left: number;
 
   constructor(inputBytes: number) {
     this.#left = BASE_BYTES + BYTES_PER_INPUT_BYTE * inputBytes;
     // Its strings are copied into the heap.
-    this.#memory.reserve(inputBytes);
+    this.memory.reserve(inputBytes);
   }
 
   /** @throws DecodeError if the budget is used up */
   spend(bytes: number, onWhat: 'objects' | 'copies'): void {
     this.#left -= bytes;
-    this.#memory.reserve(bytes);
+    this.memory.reserve(bytes);
     if (this.#left >= 0) return;
     throw new UnsupportedValueError(
       onWhat === 'copies'

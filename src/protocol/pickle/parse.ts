@@ -4,17 +4,14 @@
  * interprets.
  */
 import { decodeUtf8 } from '../values/bytes.ts';
-import { defineOwn, setOwn } from '../values/own-property.ts';
+import { defineOwn, MAX_ASSIGNED_KEYS, setOwn } from '../values/own-property.ts';
 import { isTooLongInt, narrowInt } from '../values/python-number.ts';
-import { DecodeMemory, Size } from '../values/decode-memory.ts';
+import { DecodeMemory, Size, type Shape } from '../values/decode-memory.ts';
 import type { Budget } from './budget.ts';
 import { Call, isDict, Name, OTHER_ENTRIES, SetNode, sizeOf, type Dict, type Node } from './nodes.ts';
 import { Op } from './opcodes.ts';
 import { decodeLong, decodeText } from './scalars.ts';
 import { Scanner } from './scanner.ts';
-
-/** If more keys are added by assignment, V8 turns an object into a hash table, which is several times as large. */
-const MAX_ASSIGNED_KEYS = 16;
 
 /** Real names are far shorter. A name is examined again for each object of its class. */
 const MAX_NAME_LENGTH = 1000;
@@ -213,12 +210,17 @@ class Parser {
       return;
     }
     const set = entries.length > 2 * MAX_ASSIGNED_KEYS ? defineOwn : setOwn;
-    for (let at = 0; at < entries.length; at += 2) set(dict, entries[at] as string, entries[at + 1]);
+    let shape: Shape | undefined;
+    for (let at = 0; at < entries.length; at += 2) {
+      shape = this.#budget.memory.reserveKey(entries[at] as string, shape);
+      set(dict, entries[at] as string, entries[at + 1]);
+    }
   }
 
   #addOtherEntries(dict: Dict, entries: Node[]): void {
     // This dict becomes a Map, which is as large as a Set.
     if (!(OTHER_ENTRIES in dict)) this.#budget.spend(Size.set - Size.dict, 'objects');
+    this.#budget.memory.reserve(entries.length * Size.text);
     dict[OTHER_ENTRIES] = joined(dict[OTHER_ENTRIES] ?? null, entries);
   }
 

@@ -1,7 +1,7 @@
 /** Checks a large JSON text before it is parsed. `JSON.parse` builds the whole value, however deep or large it is. */
 import { isAscii } from 'node:buffer';
 import { decodeUtf8 } from '../values/bytes.ts';
-import { DecodeMemory, Size } from '../values/decode-memory.ts';
+import { DecodeMemory, Size, type Shape } from '../values/decode-memory.ts';
 import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
 import { UnsupportedValueError } from '../values/unsupported-value.ts';
 
@@ -31,14 +31,15 @@ export function parsableJson(data: Uint8Array | string): string {
   if (typeof data !== 'string' && !isAscii(data)) memory.reserve(data.length);
   const text = typeof data === 'string' ? data : decodeUtf8(data);
   let isMember = false;
+  const shapes: (Shape | undefined)[] = [];
   for (let at = 0, depth = 0; at < text.length; at += 1) {
     const code = text.charCodeAt(at);
     if (code === QUOTE) {
       const start = at;
       at = closingQuote(text, start);
-      // Objects of one shape share their keys.
       isMember = text.charCodeAt(at + 1) === COLON;
-      if (!isMember) memory.reserve(Size.text - Size.scalar + at - start);
+      if (isMember) shapes[depth] = memory.reserveKey(text.slice(start + 1, at), shapes[depth]);
+      else memory.reserve(Size.text - Size.scalar + at - start);
     } else if (code === COMMA) memory.reserve(Size.scalar);
     else if (code === DOT && isMember) memory.reserve(FRACTION_BYTES);
     else if (code === CLOSE_ARRAY || code === CLOSE_OBJECT) depth -= 1;
@@ -46,6 +47,7 @@ export function parsableJson(data: Uint8Array | string): string {
       depth += 1;
       if (depth > MAX_READ_DEPTH) throw new UnsupportedValueError(`JSON is nested more than ${MAX_DEPTH} levels deep`);
       isMember = false;
+      shapes[depth] = undefined;
       memory.reserve(code === OPEN_OBJECT && text.charCodeAt(at + 1) === QUOTE ? RECORD_BYTES : Size.list);
     }
   }

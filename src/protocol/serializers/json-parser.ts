@@ -7,10 +7,10 @@
  * uses it only for input that `JSON.parse` would reject or parse differently.
  */
 import { DecodeError } from '../../errors.ts';
-import { DecodeMemory, Size } from '../values/decode-memory.ts';
+import { DecodeMemory, Size, type Shape } from '../values/decode-memory.ts';
 import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
 import { decodeTyped } from './json-types.ts';
-import { setOwn } from '../values/own-property.ts';
+import { MAX_ASSIGNED_KEYS, setOwn } from '../values/own-property.ts';
 import { parseDecimalInt } from '../values/python-number.ts';
 import { UnsupportedValueError } from '../values/unsupported-value.ts';
 
@@ -152,7 +152,7 @@ class JsonParser {
     }
     const { object: hook, orderedObject } = this.#hooks;
     const keys: string[] = [];
-    for (;;) {
+    for (let shape: Shape | undefined; ;) {
       if (this.#text.charCodeAt(this.#at) !== QUOTE) this.#fail('a key in double quotes');
       const key = this.#string();
       this.#skipSpace();
@@ -160,6 +160,7 @@ class JsonParser {
       this.#at += 1;
       this.#skipSpace();
       if (orderedObject !== undefined && !Object.hasOwn(object, key)) keys.push(key);
+      shape = this.#memory.reserveKey(key, shape, MAX_ASSIGNED_KEYS);
       setOwn(object, key, this.#value(depth + 1));
       this.#skipSpace();
       const code = this.#text.charCodeAt(this.#at);

@@ -7,9 +7,9 @@
  */
 import { DecodeError } from '../../errors.ts';
 import { decodeUtf8 } from '../values/bytes.ts';
-import { DecodeMemory, Size } from '../values/decode-memory.ts';
+import { DecodeMemory, Size, type Shape } from '../values/decode-memory.ts';
 import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
-import { setOwn } from '../values/own-property.ts';
+import { MAX_ASSIGNED_KEYS, setOwn } from '../values/own-property.ts';
 import { narrowInt } from '../values/python-number.ts';
 import { UnsupportedValueError } from '../values/unsupported-value.ts';
 
@@ -166,9 +166,11 @@ class MsgpackReader {
   #map(count: number, depth: number): Record<string, unknown> {
     this.#enter(count, 2, depth);
     const object: Record<string, unknown> = {};
+    let shape: Shape | undefined;
     for (let index = 0; index < count; index += 1) {
       const key = this.#value(depth + 1);
       if (typeof key !== 'string') this.#fail('a key is not a string');
+      shape = this.#memory.reserveKey(key, shape, MAX_ASSIGNED_KEYS);
       setOwn(object, key, this.#value(depth + 1));
     }
     return object;

@@ -13,7 +13,7 @@
 import { types } from 'node:util';
 import { isPlainObject } from '../../util/values/objects.ts';
 import { MAX_READ_DEPTH } from '../values/encodable.ts';
-import { setOwn } from '../values/own-property.ts';
+import { objectOf, setOwn } from '../values/own-property.ts';
 import { WholeFloat } from '../values/python-number.ts';
 import { PYTHON_VIEW } from '../values/python-repr.ts';
 import { UnsupportedValueError } from '../values/unsupported-value.ts';
@@ -58,7 +58,7 @@ export function loadsVerbatim(text: string): unknown {
 
 /** Returns an object whose fields can be read by name, even if their order is lost. Its values stay verbatim. */
 export function fieldsOf(value: unknown): unknown {
-  return value instanceof OrderedKeys ? Object.fromEntries(value) : value;
+  return value instanceof OrderedKeys ? objectOf(value) : value;
 }
 
 /**
@@ -81,7 +81,7 @@ function toPlain(value: unknown, ancestors: unknown[]): unknown {
   const after = before.map((item) => toPlain(item, ancestors));
   ancestors.pop();
   if (!(value instanceof OrderedKeys) && after.every((item, at) => Object.is(item, before[at]))) return value;
-  return Array.isArray(parts) ? after : Object.fromEntries(Object.keys(parts).map((key, at) => [key, after[at]]));
+  return Array.isArray(parts) ? after : objectOf(Object.keys(parts).map((key, at) => [key, after[at]]));
 }
 
 /**
@@ -107,7 +107,7 @@ export function assertKnownTypes(verbatim: unknown): void {
 /** Returns the items of an array, or the fields of an object or signature. Returns null for any other value. */
 function partsOf(value: unknown): unknown[] | Record<string, unknown> | null {
   if (Array.isArray(value) || isPlainObject(value)) return value;
-  if (value instanceof OrderedKeys) return Object.fromEntries(value);
+  if (value instanceof OrderedKeys) return objectOf(value);
   // Only a signature has this member. Its class is in a higher layer.
   const isSignature = typeof value === 'object' && value !== null && PYTHON_VIEW in value;
   return isSignature ? (value as unknown as { toJSON(): Record<string, unknown> }).toJSON() : null;

@@ -5,6 +5,7 @@
 import { types } from 'node:util';
 import { isPlainObject } from '../../util/values/objects.ts';
 import { MAX_READ_DEPTH } from './encodable.ts';
+import { objectOf } from './own-property.ts';
 import { hasMetTextTypes, isTextType } from './typed-values.ts';
 
 /** Containers of which the decoder knows that they have nothing to convert. */
@@ -67,5 +68,5 @@ function withMembers(container: object, members: unknown[]): unknown {
   if (Array.isArray(container)) return members;
   if (types.isMap(container)) return new Map(members as [unknown, unknown][]);
   if (types.isSet(container)) return new Set(members);
-  return Object.fromEntries(Object.keys(container).map((key, at) => [key, members[at]]));
+  return objectOf(Object.keys(container).map((key, at) => [key, members[at]]));
 }

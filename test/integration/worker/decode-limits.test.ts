@@ -45,6 +45,9 @@ const nest = (levels: number): unknown => Array.from({ length: levels }).reduce(
 
 /** A count of nine million, in the four bytes of msgpack's array. */
 const NINE_MILLION = '\x00\x89\x54\x40';
+/** Returns 1.5 million rows, each with a key of its own that has 8 characters. */
+const ownKeys = (row: (key: string) => string): string =>
+  Array.from({ length: 1.5e6 }, (_, at) => row(`k${1e6 + at}`)).join('');
 
 test.each([
   ['deep JSON', 'json', () => '['.repeat(1e7) + ']'.repeat(1e7), 'JSON is nested more than 512 levels deep'],
@@ -53,6 +56,19 @@ test.each([
   ['deep msgpack', 'x-msgpack', () => `${'\x91'.repeat(600)}\x01`, 'msgpack is nested more than 512 levels deep'],
   ['wide JSON', 'json', () => `[[[${'{},'.repeat(9e6)}1]], {}, {}]`, TOO_LARGE],
   ['JSON for the slow parser', 'json', () => `[[[NaN,${'{"a":1},'.repeat(4e6)}1]], {}, {}]`, TOO_LARGE],
+  ['JSON with many keys', 'json', () => `[[[${ownKeys((key) => `{"${key}":1},`)}1]], {}, {}]`, TOO_LARGE],
+  [
+    'msgpack with many keys',
+    'x-msgpack',
+    () => `\xdd\x00\x16\xe3\x60${ownKeys((key) => `\x81\xa8${key}\x01`)}`,
+    TOO_LARGE,
+  ],
+  [
+    'a pickle with many keys',
+    'x-python-serialize',
+    () => `\x80\x04](${ownKeys((key) => `}\x8c\x08${key}Ns`)}e.`,
+    TOO_LARGE,
+  ],
   ['YAML', 'x-yaml', () => '- 1\n'.repeat(1.1e6), TOO_LARGE],
   ['YAML of errors', 'x-yaml', () => `a: 1\n${']'.repeat(3e5)}`, 'invalid YAML'],
   ['msgpack', 'x-msgpack', () => `\xdd${NINE_MILLION}${'\x80'.repeat(9e6)}`, TOO_LARGE],
@@ -232,6 +248,14 @@ test('small rows count as little as they take', () => {
   const bytes = reserve.mock.calls.reduce((sum, [each]) => sum + each, 0);
   reserve.mockRestore();
   expect(Math.round(bytes / 20_000)).toBe(48);
+});
+
+test.each(['json', 'msgpack', 'pickle'])('rows whose keys are numbers are run in %s', async (serializer) => {
+  // A date needs the slow parser of JSON.
+  const rows = [new Date(), ...Array.from({ length: 70_000 }, () => ({ 200: 5, 404: 1, 500: 2 }))].slice(
+    serializer === 'json' ? 0 : 1,
+  );
+  expect(await (await client.sendTask('early', { args: [rows], serializer })).get(WAIT)).toBe(rows.length);
 });
 
 test('a large message that fits is run, whatever brackets and quotes its strings have', async () => {
