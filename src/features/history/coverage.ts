@@ -6,6 +6,8 @@ import type { HistoryKeys } from './keys.ts';
 import type { RecordedTasks } from './recorded-tasks.ts';
 import { readSpan } from './statistics/span.ts';
 
+const HEAP_OPTION = '--max-old-space-size';
+
 /** The period that the history covers. Check it before you conclude that a task did not run. */
 export interface Coverage {
   /** True if a manager (celeriac's HTTP server) is currently recording task events in Redis. */
@@ -43,13 +45,13 @@ export async function readCoverage(sources: {
   for (const { failedAtMs } of failures.all.values()) failuresSinceMs = Math.min(failuresSinceMs, failedAtMs);
   return {
     isRecording: Number(lease) > Number(seconds) * 1000 + Number(micros) / 1000,
-    sinceMs: recorded.sinceMs,
+    sinceMs: recorded.droppedMs.events ?? recorded.sinceMs,
     gaps: recorded.gaps,
     hasEvents: recorded.hasEvents,
     failuresSinceMs: Number.isFinite(failuresSinceMs) ? failuresSinceMs : null,
     limitedBy: {
-      events: eventLimit && `celeriac_history_max_${eventLimit}`,
-      failures: failureLimit && `celeriac_failed_max_${failureLimit}`,
+      events: recorded.droppedMs.events ? HEAP_OPTION : eventLimit && `celeriac_history_max_${eventLimit}`,
+      failures: recorded.droppedMs.failures ? HEAP_OPTION : failureLimit && `celeriac_failed_max_${failureLimit}`,
     },
     statistics: { sinceMs: span?.sinceMs ?? null, gaps: span?.gaps ?? [] },
   };

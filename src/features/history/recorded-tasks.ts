@@ -8,6 +8,7 @@ import type { Chunk, Gap } from './chunk.ts';
 import type { HistoryKeys } from './keys.ts';
 import { maskFacts } from './masking.ts';
 import { applyChange, type TaskRecord } from './record.ts';
+import { TaskMap } from './task-map.ts';
 import type { SecretNames } from '../../util/values/secret-names.ts';
 
 interface Entry {
@@ -18,16 +19,18 @@ interface Entry {
 }
 
 /** Tasks by id, ordered by the latest stream entry that mentions each task. */
-type Tasks = Map<string, Entry>;
+type Tasks = TaskMap<Entry>;
 
 export class RecordedTasks {
   readonly #events: ChunkReader;
   readonly #failures: ChunkReader;
   readonly #secretNames: SecretNames;
-  readonly #tasks: Tasks = new Map();
-  readonly #failed: Tasks = new Map();
+  readonly #tasks: Tasks = new TaskMap(0.35);
+  readonly #failed: Tasks = new TaskMap(0.1);
   #gaps: readonly Gap[] = [];
   #sinceMs: number | null = null;
+  /** For each stream, the time of the latest entry that Redis has, and whose tasks did not fit into the heap. */
+  readonly droppedMs: { events?: number | undefined; failures?: number | undefined } = {};
   #revision = 0;
 
   /** @param aboutId - if given, the view has only the events that name this id */
@@ -86,6 +89,8 @@ export class RecordedTasks {
   async refresh(): Promise<void> {
     const [sinceMs, failuresSinceMs] = await Promise.all([this.#events.oldestMs(), this.#failures.oldestMs()]);
     this.#sinceMs = sinceMs;
+    if ((this.droppedMs.events ?? 0) < (sinceMs ?? Infinity)) this.droppedMs.events = undefined;
+    if ((this.droppedMs.failures ?? 0) < (failuresSinceMs ?? Infinity)) this.droppedMs.failures = undefined;
     this.#revision += forgetBefore(this.#tasks, sinceMs) + forgetBefore(this.#failed, failuresSinceMs);
     // Drop the gaps (periods without recording) that ended before the oldest remaining stream entry. Allow 10 s of
     // slack: a gap is written shortly after it ends, so it is slightly older than the entry that contains it.
@@ -102,11 +107,9 @@ export class RecordedTasks {
       if (!isMasked && facts !== undefined) maskFacts(facts, this.#secretNames);
       const known = this.#tasks.get(id);
       const record = applyChange(known?.record, change, entryMs);
-      const field = facts?.field ?? known?.field;
-      if (known?.entryMs === entryMs && known.field === field) continue;
-      this.#tasks.delete(id);
-      this.#tasks.set(id, { record, entryMs, field });
+      this.#tasks.set(id, { record, entryMs, field: facts?.field ?? known?.field });
     }
+    this.droppedMs.events = this.#tasks.trim()?.entryMs ?? this.droppedMs.events;
     if (chunk.gaps.length > 0) this.#gaps = [...this.#gaps, ...chunk.gaps];
   }
 
@@ -116,9 +119,9 @@ export class RecordedTasks {
     for (const record of failed) {
       for (const texts of [record, ...record.steps]) maskFacts(texts, this.#secretNames);
       record.recordedAtMs ??= entryMs;
-      this.#failed.delete(record.id);
       this.#failed.set(record.id, { record, entryMs });
     }
+    this.droppedMs.failures = this.#failed.trim()?.entryMs ?? this.droppedMs.failures;
   }
 
   /** False if the chunk has no masks, or was recorded before a name was added to `celeriac_secret_names`. */
@@ -128,7 +131,7 @@ export class RecordedTasks {
 }
 
 /**
- * Drops the tasks that were trimmed from a stream, so that the stream's limits also bound memory use.
+ * Drops the tasks that were trimmed from a stream.
  * @param sinceMs - time of the oldest stream entry, or null if the stream is empty
  * @returns the number of tasks dropped
  */

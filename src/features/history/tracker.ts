@@ -3,6 +3,7 @@
  * arguments, and the event stream may have dropped those by the time that the task ends.
  */
 import { applyChange, type Change, type HistoryState, type TaskRecord } from './record.ts';
+import { TaskMap } from './task-map.ts';
 import { Waits } from './waits.ts';
 
 /** Something that the statistics count. */
@@ -53,11 +54,11 @@ const MAX_DELAY_MS = 300_000;
 
 export class Tracker {
   readonly #recorded: (id: string) => TaskRecord | undefined;
-  readonly #groups: Record<Group, Map<string, Tracked>> = {
-    sent: new Map(),
-    received: new Map(),
-    failed: new Map(),
-    finished: new Map(),
+  readonly #groups: Record<Group, TaskMap<Tracked>> = {
+    sent: new TaskMap(0.05),
+    received: new TaskMap(0.05),
+    failed: new TaskMap(0.03),
+    finished: new TaskMap(0.02),
   };
 
   /** @param recorded - looks up a task in the history, for tasks that began before this manager recorded */
@@ -94,7 +95,7 @@ export class Tracker {
       else if (wasFailed) observation.resolved.push(record.id);
       this.#keep(tracked);
     }
-    this.#trim();
+    for (const group of GROUPS) this.#groups[group].trim(CAPACITY[group]);
     return observation;
   }
 
@@ -113,16 +114,6 @@ export class Tracker {
     // The worker reports the arguments again.
     if (group === 'sent' && record.steps.length === 1) Object.assign(record, { args: undefined, kwargs: undefined });
     this.#groups[group].set(record.id, tracked);
-  }
-
-  #trim(): void {
-    for (const group of GROUPS) {
-      const tasks = this.#groups[group];
-      for (const id of tasks.keys()) {
-        if (tasks.size <= CAPACITY[group]) break;
-        tasks.delete(id);
-      }
-    }
   }
 }
 

@@ -10,13 +10,16 @@ const ENTRY_BYTES = 32;
 /** Only this many objects are recognized if they occur again, so that the estimate itself needs little memory. */
 const MAX_REMEMBERED = 10_000;
 
-/** Returns how many more bytes of long-lived data fit into this thread's heap. */
-export function freeHeapBytes(): number {
-  const { heap_size_limit: limit, used_heap_size: used } = getHeapStatistics();
+/** Returns how many bytes of long-lived data fit into this thread's heap. */
+export function heapLimitBytes(): number {
   // V8's figure includes the space for new objects, which can be larger than a small old space.
   const options = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
   const given = [...options.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/gu)].at(-1)?.[1];
-  return Math.min(limit, Number(given) * 2 ** 20 || Infinity) - used;
+  return Math.min(getHeapStatistics().heap_size_limit, Number(given) * 2 ** 20 || Infinity);
+}
+
+export function freeHeapBytes(): number {
+  return heapLimitBytes() - getHeapStatistics().used_heap_size;
 }
 
 /**
@@ -25,7 +28,7 @@ export function freeHeapBytes(): number {
  */
 export function maxParsableBytes(): number {
   const free = freeHeapBytes();
-  return Math.floor(Math.max(free, (free + getHeapStatistics().used_heap_size) / 2) / 2);
+  return Math.floor(Math.max(free, heapLimitBytes() / 2) / 2);
 }
 
 /**

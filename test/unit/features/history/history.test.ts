@@ -6,6 +6,8 @@ import { incrementsOf } from '../../../../src/features/history/counters.ts';
 import { maskedText } from '../../../../src/util/values/masked-text.ts';
 import { matcherOf, pageOf, stepCounterOf, type TaskFilter } from '../../../../src/features/history/query.ts';
 import { applyChange, type Change, type TaskRecord } from '../../../../src/features/history/record.ts';
+import { TaskMap } from '../../../../src/features/history/task-map.ts';
+import { heapLimitBytes } from '../../../../src/util/system/heap.ts';
 import { Tracker } from '../../../../src/features/history/tracker.ts';
 import { pyRepr } from '../../../../src/protocol/values/python-repr.ts';
 
@@ -176,4 +178,15 @@ test('a wake is not counted as a start, even if the suspension has left the hist
   const change = changeOf(woken as unknown as ReceivedEvent, false, []) as Change;
   expect(new Tracker(() => undefined).observe([change], 902_000).occurrences).toEqual([]);
   expect(fold([change]).state).toBe('STARTED');
+});
+
+test.each([
+  ['a', ['2', '3', '4', '0']],
+  ['я', ['4', '0']],
+])('of tasks with long texts of %s, those that changed last are kept within a share of the heap', (letter, kept) => {
+  const tasks = new TaskMap(45_000 / heapLimitBytes());
+  for (const id of ['0', '1', '2', '3', '4', '0'])
+    tasks.set(id, { record: fold([[id, 'SUCCESS', 1, 'w', { result: letter.repeat(10_000) }]]) });
+  tasks.trim();
+  expect([...tasks.keys()]).toEqual(kept);
 });
