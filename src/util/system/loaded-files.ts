@@ -4,10 +4,9 @@
  * threads, and every copy of celeriac append to that file. Without the variable nothing is recorded.
  */
 import { appendFileSync, statSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { isAbsolute } from 'node:path';
+// A named import would keep the package from loading in a runtime that lacks `registerHooks`.
+import Module from 'node:module';
 import { fileURLToPath } from 'node:url';
-import { setInterval } from '../async/timers.ts';
 
 /**
  * The environment variable with the path of the file that lists the loaded files for `--reload`. It starts with an
@@ -22,8 +21,6 @@ export const JOURNAL_VARIABLE = '_CELERIAC_RELOAD_JOURNAL';
 export type JournalEntry =
   | { readonly file: string; readonly version: string }
   | { readonly folder: string; readonly modules: readonly string[] };
-
-const CACHE_SCAN_MS = 250;
 
 const journal = process.env[JOURNAL_VARIABLE];
 const recorded = new Set<string>();
@@ -46,7 +43,7 @@ export function recordFile(file: string): void {
   if (journal === undefined || recorded.has(file)) return;
   recorded.add(file);
   append({ file, version: versionOf(file) });
-  if (recorded.size === 1) recordModules(file);
+  if (recorded.size === 1) recordModules();
 }
 
 /** Adds a folder that was searched for task modules to those that `--reload` watches. */
@@ -63,33 +60,14 @@ function append(entry: JournalEntry): void {
   }
 }
 
-/**
- * Starts recording every module that this thread loads. Uses the inspector, which unlike loader hooks sees both
- * `import` and `require` in every supported Node.js version.
- */
-function recordModules(from: string): void {
-  // The inspector session below reports only scripts, not imported JSON files. Find those by polling `require.cache`,
-  // where both `import` and `require` put them.
-  const { cache } = createRequire(from);
-  const scanCache = (): void => {
-    for (const file of Object.keys(cache)) recordModule(file);
-  };
-  setInterval(scanCache, CACHE_SCAN_MS).unref();
-  try {
-    const session = new (process.getBuiltinModule('node:inspector').Session)();
-    session.connect();
-    session.on('Debugger.scriptParsed', ({ params }) => recordModule(params.url));
-    session.on('Debugger.scriptFailedToParse', ({ params }) => recordModule(params.url));
-    session.post('Debugger.enable');
-    session.post('Debugger.setSkipAllPauses', { skip: true });
-  } catch {
-    // This runtime has no inspector. Modules in `require.cache`, and files that celeriac loads itself, are still
-    // recorded.
-  }
-}
-
-function recordModule(location: string): void {
-  if (/[/\\](?:node_modules|\.yarn)[/\\]/u.test(location)) return;
-  const file = location.startsWith('file:///') ? fileURLToPath(location) : location;
-  if (isAbsolute(file)) recordFile(file);
+/** Starts recording every module that this thread imports or requires, except those of installed packages. */
+function recordModules(): void {
+  Module.registerHooks({
+    resolve(specifier, context, next) {
+      const found = next(specifier, context);
+      const { url } = found;
+      if (url.startsWith('file:') && !/\/(?:node_modules|\.yarn)\//u.test(url)) recordFile(fileURLToPath(url));
+      return found;
+    },
+  });
 }
