@@ -7,7 +7,8 @@ WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
 COPY . .
-# Extracts the package as npm would publish it, and keeps its runtime dependencies. tsx runs TypeScript tasks.
+# Extracts the package as npm would publish it, and keeps its runtime dependencies. tsx is for projects whose package.json
+# names it but that do not install it here, as with a dev dependency or a mounted folder.
 RUN npm run build \
   && tar --extract --file "$(npm pack --ignore-scripts --silent)" \
   && npm pkg set "dependencies.tsx=$(node -p 'require("./package.json").devDependencies.tsx')" \

@@ -119,13 +119,13 @@ services:
   # The stand-ins for OpenAI, a mail server and the system that gets the webhooks.
   model:
     <<: *node
-    command: tsx model.ts
+    command: node model.ts
     volumes:
       - models:/app/.cache/models
 
   mail:
     <<: *node
-    command: tsx mail.ts
+    command: node mail.ts
 
   receiver:
     <<: *python

@@ -7,8 +7,8 @@ env:
   WEBHOOK_URL: $RECEIVER_URL
   WEBHOOK_SECRET: YSBzZWNyZXQgdGhhdCBib3RoIHNpZGVzIGtub3c=
 start:
-  model: tsx model.ts
-  mail: tsx mail.ts
+  model: node model.ts
+  mail: node mail.ts
   receiver: python python/receiver.py
   worker: celeriac -A app.ts worker -l info -Q default,file_processing,ai_matching,reports,cleanup -B -s $SCHEDULE
   manager: celeriac -A app.ts manager --port 0 --open-access

@@ -1,8 +1,8 @@
 about: orders in PostgreSQL, sent through an outbox, and paid, shipped and confirmed once even if processes die
 start:
   database: node ../../scripts/example/postgresql.mjs
-  carrier: node --import tsx carrier.ts
-  relay: node --import tsx relay.ts
+  carrier: node carrier.ts
+  relay: node relay.ts
   worker: celeriac -A tasks.ts worker -l info -n shop@%h -B -Q payments,shipping,mails,analytics,bulk -c 40 --queue-concurrency bulk=2
   manager: celeriac -A tasks.ts manager --port 0 --open-access
-show: node --import tsx show.ts
+show: node show.ts

@@ -2,7 +2,7 @@
  * Measures the statistics at their largest (docs/contributing/performance.md): every bucket of 60 days is written with
  * the given number of task names, and then queried. Each name runs once in five minutes, with varying run times.
  *
- * Usage: npx tsx scripts/bench/statistics.mjs [names]
+ * Usage: node scripts/bench/statistics.mjs [names]
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { BrokerKeys } from '../../src/broker/base/keys.ts';

@@ -2,7 +2,7 @@
  * Measures what the upkeep of many waiting jobs costs (docs/contributing/performance.md). A worker suspends one job of each
  * kind, whose keys are then copied. The script runs the rounds itself, so that they are all that Redis does meanwhile.
  *
- * Usage: node --import tsx scripts/bench/upkeep.mjs [100000]
+ * Usage: node scripts/bench/upkeep.mjs [100000]
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';

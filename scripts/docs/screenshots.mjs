@@ -61,7 +61,7 @@ async function runShop(minutes) {
     worker: `${shop.start.worker} -n shop@worker-1`,
     manager: `${shop.start.manager} --port ${port}`,
     'worker-2': `${shop.start.worker} -n shop@worker-2`,
-    customers: 'node --import tsx customers.ts',
+    customers: 'node customers.ts',
   };
   const env = { ...shop.env, CELERY_TASK_SEND_SENT_EVENT: 'true' };
   const show = [`echo Placing orders for ${minutes} min`, `sleep ${minutes * 60}`];

@@ -76,11 +76,12 @@ export const checks = [
     },
   ],
   [
-    'tasks in TypeScript run from a folder that is mounted anywhere',
+    "tasks in TypeScript run from a folder that is mounted anywhere, with the image's tsx if they name it",
     async (place) => {
       const tasks = join(place.folder, 'tasks');
       mkdirSync(tasks);
       // Uses what Node.js cannot run without a loader: an enum, and an import of a `.ts` file by its `.js` name.
+      writeFileSync(join(tasks, 'package.json'), '{ "devDependencies": { "tsx": "*" } }');
       writeFileSync(join(tasks, 'sizes.ts'), 'export enum Size { Small = 1, Large = 10 }\n');
       writeFileSync(
         join(tasks, 'tasks.ts'),
@@ -104,7 +105,7 @@ export const checks = [
       // The project is next to the checkout, as in the manual. npm needs only the checkout's package.json here.
       for (const each of [home, join(place.folder, 'celeriac')]) mkdirSync(each);
       copyFileSync(inRoot('package.json'), join(place.folder, 'celeriac', 'package.json'));
-      await run('npm', ['install', '--package-lock-only', '../celeriac', 'tsx'], { cwd: home });
+      await run('npm', ['install', '--package-lock-only', '../celeriac'], { cwd: home });
       await init(home);
       await buildsAndRuns(place, home);
     },
@@ -114,7 +115,7 @@ export const checks = [
     async (place) => {
       const home = mkdtempSync(join(place.folder, 'shop-'));
       const tarball = await packInto(join(home, 'vendor'));
-      await run('npm', ['install', '--package-lock-only', `./vendor/${tarball}`, 'tsx'], { cwd: home });
+      await run('npm', ['install', '--package-lock-only', `./vendor/${tarball}`], { cwd: home });
       await init(home);
       await buildsAndRuns(place, home);
     },
@@ -124,7 +125,7 @@ export const checks = [
     async (place) => {
       const home = mkdtempSync(join(place.folder, 'shop-'));
       const tarball = await packInto(join(place.folder, 'packed'));
-      await run('npm', ['install', '--package-lock-only', `../packed/${tarball}`, 'tsx'], { cwd: home });
+      await run('npm', ['install', '--package-lock-only', `../packed/${tarball}`], { cwd: home });
       const [, words = ''] = /copy that file into the project.*: npm (.*)/.exec(await init(home)) ?? [];
       copyFileSync(join(place.folder, 'packed', tarball), join(home, tarball));
       await run('npm', [...words.split(' '), '--package-lock-only'], { cwd: home });

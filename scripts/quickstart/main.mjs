@@ -75,7 +75,6 @@ async function quickstart(lifetime) {
           {
             title: `Python, celery ${python.versions.celery}`,
             command: python.python,
-            flags: [],
             file: 'scripts/python/producer.py',
           },
         ]
@@ -83,16 +82,15 @@ async function quickstart(lifetime) {
     {
       title: 'TypeScript, celeriac',
       command: process.execPath,
-      flags: ['--import', 'tsx'],
       file: 'examples/quickstart/producer.ts',
     },
   ];
   let isCallRight = true;
-  for (const { title, command, flags, file } of producers) {
+  for (const { title, command, file } of producers) {
     if (lifetime.isStopping()) return false;
     process.stdout.write(`\n${title}:\n`);
     const env = { ...withoutCelerySettings(cleanPythonEnv()), ...urls };
-    if (!(await runProducer(lifetime, command, [...flags, inRoot(file)], env))) isCallRight = false;
+    if (!(await runProducer(lifetime, command, [inRoot(file)], env))) isCallRight = false;
   }
   if (lifetime.isStopping()) return false;
   // The job demo is skipped on the in-memory Redis substitute, which is too slow for it.

@@ -2,7 +2,7 @@
  * Runs luacheck on each `.lua` file of src together with its includes, as Redis receives it. This catches a file that
  * uses a local which it neither declares nor includes. Also rejects a file of the core that includes one of a feature.
  *
- * Usage: node --import tsx scripts/test/lint-lua.mjs
+ * Usage: node scripts/test/lint-lua.mjs
  * Exit codes: 0 no warnings, 1 warnings, 77 luacheck is missing (1 in CI)
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

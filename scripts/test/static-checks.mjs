@@ -25,7 +25,7 @@ const CHECKS = [
   { name: 'lint (oxlint)', args: [tool('oxlint', 'bin', 'oxlint'), '--deny-warnings', ...NOT_LINTED.flatMap((pattern) => ['--ignore-pattern', pattern])] },
   { name: 'format (oxfmt)', args: [tool('oxfmt', 'bin', 'oxfmt'), '--check'] },
   { name: 'layers (dependency-cruiser)', args: [tool('dependency-cruiser', 'bin', 'dependency-cruiser.mjs'), '--config', '.dependency-cruiser.cjs', 'src'] },
-  { name: 'Lua (luacheck)', args: ['--import', 'tsx', 'scripts/test/lint-lua.mjs'] },
+  { name: 'Lua (luacheck)', args: ['scripts/test/lint-lua.mjs'] },
   { name: 'Compose file (dclint)', args: [tool('dclint', 'bin', 'dclint.cjs'), 'docker-compose.yml', '--max-warnings', '0', ...UNSORTED.flatMap((rule) => ['--disable-rule', rule])] },
   ...['Dockerfile', 'flower.Dockerfile'].map((file) => ({ name: `${file} (dockerfile-utils)`, args: [tool('dockerfile-utils', 'bin', 'dockerfile-utils'), 'lint', file] })),
 ];

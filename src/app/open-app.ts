@@ -1,5 +1,5 @@
 /** Opens the app that `-A` names, or a default app. */
-import { withLoaderHint, type AppSource } from '../client/app-source.ts';
+import type { AppSource } from '../client/app-source.ts';
 import { ConfigError } from '../errors.ts';
 import { appMark, loadApp } from '../tasks/loader.ts';
 import { packageVersion } from '../util/system/package-version.ts';
@@ -17,7 +17,7 @@ export class OtherVersionError extends ConfigError {}
 /** Loads the app without applying command line settings. @throws ConfigError */
 export async function openApp({ spec, cwd }: AppSource): Promise<SourcedApp> {
   if (spec === null) return { app: new Celeriac('default'), file: null };
-  const { app, file } = await withLoaderHint(loadApp(spec, cwd), cwd);
+  const { app, file } = await loadApp(spec, cwd);
   const version = app[appMark] === true ? '1.x or older' : app[appMark];
   if (version !== null && version !== packageVersion())
     throw new OtherVersionError(

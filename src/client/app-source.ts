@@ -5,7 +5,6 @@
 import type { Settings } from '../config/config.ts';
 import { ConfigError } from '../errors.ts';
 import { loadModule } from '../tasks/loader.ts';
-import { adviceOn } from '../util/system/typescript.ts';
 import type { CoreApp } from './app.ts';
 import { watchForSecondApps } from './second-apps.ts';
 
@@ -30,20 +29,8 @@ export function configureFrom(app: CoreApp, { config, cli }: AppSource): void {
 
 /** Loads the task modules from the `imports` and `include` settings, autodiscovery and `-I`. @throws ConfigError */
 export async function loadTaskModules(app: CoreApp, { cwd, include = [] }: AppSource): Promise<void> {
-  await withLoaderHint(app.loadTasks(), cwd);
-  for (const module of include)
-    await watchForSecondApps(app, `-I ${module}`, () => withLoaderHint(loadModule(module, cwd, '-I'), cwd));
-}
-
-/** Awaits a module load. If it fails in a way that a TypeScript loader would fix, adds that hint to the error. */
-export async function withLoaderHint<T>(loading: Promise<T>, cwd: string): Promise<T> {
-  try {
-    return await loading;
-  } catch (error) {
-    const advice = error instanceof ConfigError ? adviceOn(error.cause, cwd) : undefined;
-    if (advice === undefined) throw error;
-    throw new ConfigError(`${(error as Error).message}\n${advice}`, { cause: (error as Error).cause });
-  }
+  await app.loadTasks();
+  for (const module of include) await watchForSecondApps(app, `-I ${module}`, () => loadModule(module, cwd, '-I'));
 }
 
 /**

@@ -18,7 +18,7 @@ import { resolvePlain } from '../protocol/serializers/yaml-scalar.ts';
 import { yaml } from '../util/packages.cjs';
 import { rejectUtf16 } from '../util/system/file-errors.ts';
 import { recordFile } from '../util/system/loaded-files.ts';
-import { prepareRequire, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
+import { adviceOn, prepareRequire, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
 
 /** Options of `app.configFromObject()`. */
@@ -194,7 +194,7 @@ function read(file: string, warnings: string[]): unknown {
     return flatten(requireModule(file));
   } catch (cause) {
     if (cause instanceof ConfigError) throw cause;
-    throw new ConfigError(`cannot read the settings in ${file}: ${describeLoadError(cause)}`, { cause });
+    throw new ConfigError(`cannot read the settings in ${file}: ${describeLoadError(file, cause)}`, { cause });
   }
 }
 
@@ -228,11 +228,11 @@ function requireModule(file: string): unknown {
   return requireFrom(process.cwd())(file) as unknown;
 }
 
-function describeLoadError(cause: unknown): string {
+function describeLoadError(file: string, cause: unknown): string {
   if (property(cause, 'code') === 'ERR_REQUIRE_ASYNC_MODULE') {
     return 'it (or what it imports) has a top-level await, but settings are loaded synchronously';
   }
-  return cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause);
+  return cause instanceof Error ? `${cause.name}: ${cause.message}${adviceOn(cause, file)}` : String(cause);
 }
 
 /** Merges a module's named exports with the properties of its default export. */

@@ -11,7 +11,7 @@ import { rejectUtf16 } from '../util/system/file-errors.ts';
 import { ConfigError } from '../errors.ts';
 import { recordFile, recordFolder } from '../util/system/loaded-files.ts';
 import { addAppModule, importTarget } from '../util/system/shared-packages.ts';
-import { canImport, isTypeScript, prepareImport, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
+import { adviceOn, canImport, prepareImport } from '../util/system/typescript.ts';
 
 /** Identifies app objects, including those created by another copy of celeriac. */
 export const appMark: unique symbol = Symbol.for('celeriac.app');
@@ -287,9 +287,8 @@ async function importFile(file: string): Promise<Record<string, unknown>> {
 }
 
 function describeLoadError(file: string, cause: unknown): string {
-  if (isTypeScript(file) && property(cause, 'code') === 'ERR_UNKNOWN_FILE_EXTENSION') return TYPESCRIPT_ADVICE;
   if (!(cause instanceof Error)) return String(cause);
-  return `${cause.name}: ${cause.message}${APP_NOT_READY.test(cause.message) ? `. ${CIRCLE_ADVICE}` : ''}`;
+  return `${cause.name}: ${cause.message}${APP_NOT_READY.test(cause.message) ? `. ${CIRCLE_ADVICE}` : adviceOn(cause, file)}`;
 }
 
 /** The errors that an ES module and a CommonJS module throw if they use an app whose module is still loading. */

@@ -8,7 +8,7 @@ const root = join(import.meta.dirname, '..', '..');
 const reference = (): string => readFileSync(join(root, 'docs', 'reference', 'api', 'celeriac.md'), 'utf8');
 
 test('the generated documentation is up to date', () => {
-  const args = ['--import', 'tsx', 'scripts/docs/generate.ts', '--check'];
+  const args = ['scripts/docs/generate.ts', '--check'];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: root, encoding: 'utf8' });
   expect({ status, stdout, stderr }).toMatchObject({ status: 0, stdout: '' });
 });

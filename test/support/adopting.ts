@@ -1,4 +1,4 @@
-/** A temporary project for running `celeriac adopt`, with this checkout and tsx installed. */
+/** A temporary project for running `celeriac adopt`, with this checkout installed. */
 import { execFile } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -28,8 +28,7 @@ export class Project {
     };
     mkdirSync(this.path('node_modules'));
     symlinkSync(root, this.path('node_modules/celeriac'), 'dir');
-    for (const name of ['tsx', '@types'])
-      symlinkSync(join(root, 'node_modules', name), this.path(`node_modules/${name}`), 'dir');
+    symlinkSync(join(root, 'node_modules', '@types'), this.path('node_modules/@types'), 'dir');
   }
 
   path(name: string): string {

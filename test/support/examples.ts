@@ -45,7 +45,7 @@ export function writeExamples(urlOf: (url: string) => string): {
   const folder = tempFolder();
   mkdirSync(join(folder, 'node_modules', '@types'), { recursive: true });
   symlinkSync(root, join(folder, 'node_modules', 'celeriac'), 'dir');
-  for (const name of ['zod', 'tsx', 'postgres', 'winston', '@sentry', '@opentelemetry', '@types/node'])
+  for (const name of ['zod', 'postgres', 'winston', '@sentry', '@opentelemetry', '@types/node'])
     symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name), 'dir');
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
 

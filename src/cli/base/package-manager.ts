@@ -66,8 +66,7 @@ function describe(name: string, version: string | undefined): PackageManager {
   const pinned = version === undefined ? name : `${name}@${version}`;
   switch (name) {
     case 'pnpm':
-      // tsx needs esbuild, whose install script pnpm runs only if it is allowed.
-      return { ...usual, add: 'pnpm add --allow-build=esbuild', docker: install('pnpm-*.yaml', pinned) };
+      return { ...usual, docker: install('pnpm-*.yaml', pinned) };
     case 'bun':
       return { ...usual, run: 'bun run', docker: install('bun.lock*', pinned) };
     case 'yarn': {

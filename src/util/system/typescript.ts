@@ -1,17 +1,14 @@
 /**
- * Loads user modules that are written in TypeScript. If the module's project has tsx, that is used. It is resolved from
- * the module, so that the project's own version applies. Otherwise, Node's built-in type stripping is
- * used. tsx is preferred because type stripping supports neither enums nor importing a `.ts` file by its
- * `.js` name.
+ * Loads user modules that are written in TypeScript. Node.js strips their types, unless a package.json in or above the
+ * module's folder names tsx. A copy of tsx that is merely installed is not used, because tsx renames parameters and can
+ * compile fields differently, so a task would depend on the machine that runs it.
  */
-import { existsSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 
-export function isTypeScript(file: string): boolean {
-  return /\.[mc]?ts$/u.test(file);
-}
+const isTypeScript = (file: string): boolean => /\.[mc]?ts$/u.test(file);
 
 /** True if this Node.js process runs TypeScript without a loader. `--no-strip-types` turns that off. */
 const isNative = Boolean(process.features.typescript);
@@ -42,32 +39,63 @@ export function prepareRequire(file: string): boolean {
   return true;
 }
 
-/** Advice for the user when Node.js cannot load a TypeScript file. */
-export const TYPESCRIPT_ADVICE =
-  'this Node.js does not run TypeScript by itself; install tsx in the project, or compile the module first';
+const INSTALL = 'install tsx in the project, so that its package.json names it';
 
-/**
- * Returns advice if an import failed because Node.js cannot run TypeScript that tsx could run. Returns undefined for
- * any other error.
- *
- * @param error - the error thrown by `import`
- * @param folder - the project's directory
- */
-export function adviceOn(error: unknown, folder: string): string | undefined {
-  if (!(error instanceof Error) || find('tsx', join(folder, 'any.js')) !== null) return undefined;
-  const { code, url } = error as NodeJS.ErrnoException & { readonly url?: string };
-  if (code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX')
-    return 'Node.js can only strip types and does not support this TypeScript syntax: install tsx in the project';
-  if (code !== 'ERR_MODULE_NOT_FOUND' || !/^file:.*\.[mc]?js$/u.test(url ?? '')) return undefined;
-  const source = fileURLToPath(url as string).replace(/js$/u, 'ts');
-  return existsSync(source)
-    ? `there is ${source}, which Node.js imports by this name only: install tsx in the project`
-    : undefined;
+/** Advice for the user when Node.js cannot load any TypeScript file. */
+export const TYPESCRIPT_ADVICE = `this Node.js does not run TypeScript by itself; ${INSTALL}, or compile the module first`;
+
+/** The errors of Node.js for TypeScript that tsx runs, each with the way to do without tsx. */
+const LIMITS: readonly (readonly [error: RegExp, remedy: string])[] = [
+  [
+    /^ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX|^SyntaxError: Invalid or unexpected token$/u,
+    'Node.js only strips types. Use no enums, namespaces, parameter properties or decorators',
+  ],
+  [
+    /Cannot use import statement outside|Unexpected token 'export'$|is not defined in ES module scope/u,
+    'Node.js does not compile import and export to CommonJS. Write ES modules, with "type": "module" in package.json',
+  ],
+  [/does not provide an export named|Named export '.*' not found/u, 'If that is a type, import it with "import type"'],
+  [
+    /^ERR_UNSUPPORTED_DIR_IMPORT|Cannot find module '(?:[./]|\w:)[^']*(?<!\.[mc]?ts)'/u,
+    'Node.js imports a file only by its own name. Write that, as in "./tasks.ts"',
+  ],
+];
+
+/** Returns a line of advice if `file` has failed to load with an error that tsx can prevent, and otherwise ''. */
+export function adviceOn(error: Error, file: string): string {
+  if (!isTypeScript(file) || find('tsx', file) !== null) return '';
+  const text = `${(error as NodeJS.ErrnoException).code ?? error.name}: ${error.message}`;
+  if (!isNative) return text.startsWith('ERR_UNKNOWN_FILE_EXTENSION') ? `\n${TYPESCRIPT_ADVICE}` : '';
+  const remedy = LIMITS.find(([pattern]) => pattern.test(text))?.[1];
+  if (remedy !== undefined) return `\n${remedy}, or ${INSTALL}.`;
+  // An alias fails like a package that is not installed.
+  const mayBeAlias =
+    /^(?:ERR_)?(?:MODULE_NOT_FOUND|INVALID_MODULE_SPECIFIER|PACKAGE_IMPORT_NOT_DEFINED): [^'"]*['"](?![./]|\w:)/u.test(
+      text,
+    ) && readAbove(dirname(file), 'tsconfig.json').some((config) => /"(?:paths|baseUrl|extends)"/u.test(config));
+  return mayBeAlias ? `\nIf that is an alias from tsconfig.json, import the file by its path, or ${INSTALL}.` : '';
 }
 
+/** Returns true if a package.json in or above the folder has tsx among its dependencies of any kind. */
+export const namesTsx = (folder: string): boolean =>
+  readAbove(folder, 'package.json').some((text) =>
+    /"(?:d|devD|optionalD|peerD)ependencies"\s*:\s*\{[^}]*"tsx"\s*:/u.test(text),
+  );
+
+/** Returns the texts of the files with this name in and above a folder. */
+function readAbove(folder: string, name: string): string[] {
+  const above = folder === dirname(folder) ? [] : readAbove(dirname(folder), name);
+  try {
+    return [readFileSync(join(folder, name), 'utf8'), ...above];
+  } catch {
+    return above;
+  }
+}
+
+/** Resolves tsx from the module, so that the project's own version applies. */
 function find(loader: string, file: string): string | null {
   try {
-    return createRequire(file).resolve(loader);
+    return namesTsx(dirname(file)) ? createRequire(file).resolve(loader) : null;
   } catch {
     return null;
   }

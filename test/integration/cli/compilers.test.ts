@@ -12,7 +12,7 @@ import { until } from '../../support/until.ts';
 const root = join(import.meta.dirname, '..', '..', '..');
 
 const FILES = {
-  'package.json': '{ "type": "module" }',
+  'package.json': '{ "type": "module", "devDependencies": { "tsx": "*" } }',
   // Only the bundle has this constant in the scope of the handlers.
   'src/pool.ts': 'export const limit = Number(process.env.POOL_LIMIT ?? 10);\nif (limit < 1) throw new Error();',
   'src/worker.ts': `

@@ -20,7 +20,6 @@ beforeEach(() => {
   folder = tempFolder();
   mkdirSync(join(folder, 'node_modules'));
   symlinkSync(root, join(folder, 'node_modules', 'celeriac'));
-  symlinkSync(join(root, 'node_modules', 'tsx'), join(folder, 'node_modules', 'tsx'));
   setRedisUrl(server.freshDb());
 });
 
@@ -52,7 +51,7 @@ test('dev says how to start Redis, and then serves a console that keeps its addr
   setRedisUrl(`redis://127.0.0.1:${port}/0`);
   await celeriac('init');
   write('price.ts', 'export const price: number = 1;');
-  appendFileSync(join(folder, 'tasks.ts'), "import { price } from './price.js';\napp.task('price', () => price);");
+  appendFileSync(join(folder, 'tasks.ts'), "import { price } from './price.ts';\napp.task('price', () => price);");
   const dev = await start(['dev', '--port', '0', '--without-mingle'], /Redis.*\n/u);
   expect(dev.output().trim().split('\n')).toEqual([expect.stringContaining(`"redis-server --port ${port}"`)]);
 
@@ -165,7 +164,7 @@ test('--reload starts a broken app once its missing module is created, and dev e
 test("dev reports a load error without the loader's stack, and exits with 0 after Ctrl+C", async () => {
   await celeriac('init');
   write('price.ts', 'export const price = ;');
-  appendFileSync(join(folder, 'tasks.ts'), "import './price.js';");
+  appendFileSync(join(folder, 'tasks.ts'), "import './price.ts';");
   const dev = await start(['dev', '--port', '0', '--without-mingle'], /starts again when/u);
   expect(dev.output()).toMatch(/price\.ts:1[^]*reload: the app failed to start;/u);
   expect(dev.output()).not.toContain('esbuild');

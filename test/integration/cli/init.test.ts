@@ -1,6 +1,7 @@
 /** `celeriac init` in a folder that has tasks already. It needs no Redis. */
 import { expect, test } from '@jest/globals';
-import { readdirSync, rmSync } from 'node:fs';
+import { readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { appModule } from '../../../src/cli/adopt/typescript.ts';
 import { Project } from '../../support/adopting.ts';
 
@@ -53,6 +54,41 @@ test('a second init writes the missing files of its own example', async () => {
   for (const name of ['tasks.test.ts', 'settings.yaml']) rmSync(project.path(name));
   await project.celeriac(['init']);
   expect(filesOf(project).sort()).toEqual(written.sort());
+});
+
+test('a new project passes its test without tsx, and has no line for Next.js', async () => {
+  const project = new Project();
+  expect((await project.celeriac(['init'])).stdout + project.read('package.json')).not.toContain('tsx');
+  expect(await project.run(process.execPath, ['--run', 'test'])).toMatchObject({ code: 0 });
+  expect(project.read('tasks.ts')).not.toMatch(/Next|join/u);
+  expect(project.read('tsconfig.json')).toContain('"erasableSyntaxOnly": true');
+});
+
+test.each([
+  ['is CommonJS', {}, '  npm install tsx\n  npm test'],
+  ['names tsx', { type: 'module', devDependencies: { tsx: '*' } }, 'Next:\n  npm test'],
+])('a project that %s runs its test with tsx, and may use all of TypeScript', async (_what, manifest, steps) => {
+  const project = new Project();
+  symlinkSync(join(import.meta.dirname, '../../../node_modules/tsx'), project.path('node_modules/tsx'));
+  project.write('package.json', JSON.stringify(manifest));
+  project.write('server.ts', '');
+  expect((await project.celeriac(['init'], { npm_config_user_agent: '' })).stdout).toContain(steps);
+  expect(project.read('package.json')).toContain('node --import tsx --test');
+  expect(await project.run(process.execPath, ['--run', 'test'])).toMatchObject({ code: 0 });
+  expect(project.read('tsconfig.json')).not.toMatch(/erasable|verbatim/u);
+});
+
+test.each([
+  ['commonjs', '{}', './tasks.js', true],
+  ['module', '{\n  // "allowImportingTsExtensions": true\n}', './tasks.ts', true],
+  ['commonjs', '{ "compilerOptions": { "allowImportingTsExtensions": true } }', './tasks.ts', false],
+])('with type %s and the tsconfig.json %j, the test imports %s', async (type, tsconfig, imported, isAdvised) => {
+  const project = new Project();
+  project.write('package.json', JSON.stringify({ type, scripts: { build: 'tsc' } }));
+  project.write('tsconfig.json', tsconfig);
+  const { stdout } = await project.celeriac(['init']);
+  expect(project.read('tasks.test.ts')).toContain(`from '${imported}'`);
+  expect(stdout.includes('it needs "rewriteRelativeImportExtensions": true')).toBe(isAdvised);
 });
 
 async function initWith(celeriac: string, files: Readonly<Record<string, string>> = {}) {

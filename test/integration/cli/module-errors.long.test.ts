@@ -57,6 +57,7 @@ test.each([
   mkdirSync(join(project, 'node_modules'));
   symlinkSync(root, join(project, 'node_modules', 'celeriac'));
   symlinkSync(join(root, 'node_modules', 'tsx'), join(project, 'node_modules', 'tsx'));
+  writeFileSync(join(project, 'package.json'), '{ "devDependencies": { "tsx": "*" } }');
   writeFileSync(join(project, `app.${end}`), app);
   writeFileSync(join(project, `mails.${end}`), `${mails} app.task('mail', () => 1);`);
   expect(await report('--workdir', project, '-A', `./app.${end}`)).toEqual({

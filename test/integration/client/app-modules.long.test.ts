@@ -2,7 +2,7 @@
 import { beforeAll, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { tempFolder } from '../../support/fixture.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
@@ -22,8 +22,12 @@ function load(type: PackageType, packages: readonly string[], files: Files): Pro
   mkdirSync(join(project, 'node_modules'), { recursive: true });
   for (const name of packages) symlinkSync(join(root, 'node_modules', name), join(project, 'node_modules', name));
   symlinkSync(root, join(project, 'node_modules', 'celeriac'));
-  writeFileSync(join(project, 'package.json'), JSON.stringify({ type }));
-  for (const [name, code] of Object.entries(files)) writeFileSync(join(project, name), code);
+  const dependencies = Object.fromEntries(packages.map((name) => [name, '*']));
+  writeFileSync(join(project, 'package.json'), JSON.stringify({ type, dependencies }));
+  for (const [name, code] of Object.entries(files)) {
+    mkdirSync(dirname(join(project, name)), { recursive: true });
+    writeFileSync(join(project, name), code);
+  }
   const { NODE_OPTIONS: _jest, ...env } = process.env;
   const command = [join(root, 'dist', 'cli', 'main.js'), '-A', `./${Object.keys(files)[0]}`, 'python-stub'];
   return new Promise((resolve) => {
@@ -82,12 +86,47 @@ test.each([...JAVASCRIPT, ...BY_TSX, ...BY_NODE])(
   },
 );
 
+const withLine = (line: string): Files => ({ 'tasks.ts': `${imports('two.ts')}\n${line}`, 'two.ts': two });
+const PATHS = { 'tsconfig.json': '{ "compilerOptions": { "paths": { "@/*": ["./*"] } } }' };
+
+test.each<[what: string, advice: string, PackageType, Files]>([
+  ['an enum', 'Use no enums', 'module', withLine('enum Size { Small }')],
+  ['an enum in CommonJS', 'Use no enums', 'module', { 'tasks.cts': typed(requires) }],
+  ['a parameter property', 'parameter properties', 'module', withLine('class A { constructor(public a: 1) {} }')],
+  ['a decorator', 'decorators', 'module', withLine('const mark = () => {};\n@mark class A {}')],
+  ['an import in CommonJS', '"type": "module"', 'commonjs', withLine('')],
+  ['__dirname beside an import', '"type": "module"', undefined, withLine('void __dirname;')],
+  ['a type without `type`', '"import type"', 'module', withLine("import { ParsedPath } from 'node:path';")],
+  ['an import as .js', 'its own name', 'module', { 'tasks.ts': imports('two.js'), 'two.ts': two }],
+  ['an import without an extension', 'its own name', 'module', { 'tasks.ts': imports('two'), 'two.ts': two }],
+  ['an import of a folder', 'its own name', 'module', { 'tasks.ts': imports('two'), 'two/index.ts': two }],
+  ['an alias', 'an alias', 'module', { ...withLine("import '@/two';"), ...PATHS }],
+])('the load error for %s suggests tsx, which then loads the app', async (_what, advice, type, files) => {
+  const [without, withTsx] = await Promise.all([load(type, [], files), load(type, ['tsx'], files)]);
+  expect(without).toMatch(new RegExp(`cannot load .*tasks\\.c?ts: [^]*${advice}.* or install tsx in the project`, 'u'));
+  expect(withTsx).toContain('tasks.add');
+  expect(withTsx).not.toContain('cannot load');
+});
+
 test.each<[string, Files]>([
-  ['enum', { 'tasks.ts': typed(imports('two.ts')), 'two.ts': two }],
-  ['a .js import of a .ts file', { 'tasks.ts': imports('two.js'), 'two.ts': two }],
-  ['CommonJS', { 'tasks.cts': typed(requires) }],
-])('the load error suggests tsx for TypeScript that Node.js cannot run: %s', async (_what, files) => {
+  ['a missing package', withLine("import 'left-out';")],
+  ['a missing .ts file', { ...withLine("import './three.ts';"), ...PATHS }],
+  ['invalid syntax', withLine('const a = (;')],
+  ['invalid JSON', withLine("JSON.parse('@');")],
+])('the load error for %s does not suggest tsx', async (_what, files) => {
   const said = await load('module', [], files);
-  expect(said).toMatch(/cannot load .*tasks\.c?ts: /);
-  expect(said).toContain('install tsx in the project');
+  expect(said).toContain('cannot load');
+  expect(said).not.toContain('install tsx');
+});
+
+test.each<[object, string]>([
+  [{ scripts: { tsx: 'tsx' }, overrides: { tsx: '4' } }, 'install tsx in the project'],
+  [{ devDependencies: { tsx: '*' } }, 'tasks.add'],
+])('an installed tsx is used only if a package.json above depends on it: %j', async (manifest, said) => {
+  const files = {
+    'app/tasks.cts': typed(requires),
+    'app/package.json': '{}',
+    'package.json': JSON.stringify(manifest),
+  };
+  expect(await load('module', ['tsx'], files)).toContain(said);
 });

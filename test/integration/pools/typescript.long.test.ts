@@ -20,6 +20,7 @@ beforeAll(() => {
   mkdirSync(join(project, 'node_modules'));
   symlinkSync(root, join(project, 'node_modules', 'celeriac'));
   symlinkSync(join(root, 'node_modules', 'tsx'), join(project, 'node_modules', 'tsx'));
+  writeFileSync(join(project, 'package.json'), '{ "devDependencies": { "tsx": "*" } }');
   writeFileSync(join(project, 'tasks.cts'), COMMONJS);
 });
 

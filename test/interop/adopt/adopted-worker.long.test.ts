@@ -8,7 +8,7 @@ import { until } from '../../support/until.ts';
 
 const MOVED = `import { existsSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
-import { app } from '../tasks.js';
+import { app } from '../tasks.ts';
 
 const waitFor = async (file) => { while (!existsSync(file)) await setTimeout(10); };
 app.task('store.add', (x, y) => x + y);

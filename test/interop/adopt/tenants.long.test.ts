@@ -23,9 +23,9 @@ const MOVED = `import { existsSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { currentTask } from 'celeriac';
 import pg from 'pg';
-import { note } from '../python-tasks.js';
-import { app } from '../tasks.js';
-import { tenantTable } from '../tenant-table.js';
+import { note } from '../python-tasks.ts';
+import { app } from '../tasks.ts';
+import { tenantTable } from '../tenant-table.ts';
 
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
 const title = async (id) => (await pool.query(\`SELECT title FROM \${tenantTable(currentTask(), 'billing_invoice')} WHERE id = $1\`, [id])).rows[0].title;

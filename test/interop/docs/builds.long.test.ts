@@ -90,7 +90,7 @@ test('the build of an adopted project runs its moved tasks with its settings, wi
   adopted.write('package.json', '{ "type": "module" }');
   adopted.write('tasks.ts', adoptedModule('shop'));
   adopted.write('settings.json', JSON.stringify({ broker_url: url, result_backend: url, task_default_queue: 'node' }));
-  adopted.write('moved/resize.ts', "import { app } from '../tasks.js';\napp.task('resize', (name: string) => name);");
+  adopted.write('moved/resize.ts', "import { app } from '../tasks.ts';\napp.task('resize', (name: string) => name);");
   await adopted.celeriac(['init']);
   expect(await adopted.run('sh', ['-ec', lines.slice(0, -1).join('\n')])).toMatchObject({ code: 0, stdout: '' });
   for (const name of ['tasks.ts', 'settings.json', 'moved']) rmSync(adopted.path(name), { recursive: true });

@@ -45,11 +45,13 @@ test('the TypeScript and JavaScript examples in the docs compile', () => {
   const files = modules.map(({ file }) => file);
   const program = ts.createProgram(files, {
     // The compiler options that `celeriac init` writes.
-    target: ts.ScriptTarget.ES2023,
+    target: ts.ScriptTarget.ESNext,
     module: ts.ModuleKind.NodeNext,
     strict: true,
     noEmit: true,
     rewriteRelativeImportExtensions: true,
+    erasableSyntaxOnly: true,
+    verbatimModuleSyntax: true,
     skipLibCheck: true,
     types: ['node'],
     typeRoots: [join(folder, 'node_modules', '@types')],
@@ -78,17 +80,13 @@ test('the examples in the docs run and print what their comments say', async () 
   const options = { cwd: folder, env, timeout: 120_000 };
   const worker = autoClose(await startWorker({ broker, backend }, { app: join(folder, 'all.ts'), env }));
 
-  const { stdout, stderr } = await run(process.execPath, ['--import', 'tsx', 'run.mjs'], options);
+  const { stdout, stderr } = await run(process.execPath, ['run.mjs'], options);
   const printed = JSON.parse(stdout) as Record<string, string[]>;
   const wrong = scripts.filter(({ title, prints }) => !prints.every((text) => printed[title]?.includes(text)));
   expect(wrong.map(({ title, prints }) => ({ title, prints, printed: printed[title] }))).toEqual([]);
   expect(usageWarnings(worker.output() + stderr)).toEqual([]);
 
-  await run(
-    process.execPath,
-    ['--import', 'tsx', '--test', ...modules.filter(isTest).map(({ file }) => file)],
-    options,
-  );
+  await run(process.execPath, ['--test', ...modules.filter(isTest).map(({ file }) => file)], options);
 }, 300_000);
 
 test('the example with a position of its own saves it before any pause, and causes no warning', async () => {
@@ -169,7 +167,7 @@ test('an example that starts a test worker exits when its assertion fails', asyn
     writeFileSync(failing, readFileSync(file, 'utf8').replace('assert.equal(', 'assert.notEqual('));
     writeFileSync(runner, `import { test } from 'node:test';\ntest(() => import(${JSON.stringify(failing)}));`);
     const options = { cwd: folder, env: { ...process.env, NODE_OPTIONS: '' }, timeout: 60_000 };
-    await expect(run(process.execPath, ['--import', 'tsx', runner], options)).rejects.toMatchObject({
+    await expect(run(process.execPath, [runner], options)).rejects.toMatchObject({
       killed: false,
       stdout: expect.stringContaining('ERR_ASSERTION'),
     });
@@ -187,7 +185,7 @@ test("the tracing examples attach a worker's spans to the traces of TypeScript a
     { app, env, args: ['-n', 'traced@%h'] },
   );
   const [node, python] = await Promise.all([
-    run(process.execPath, ['--import', 'tsx', 'send.mjs'], { cwd: folder, env }),
+    run(process.execPath, ['send.mjs'], { cwd: folder, env }),
     run(findPython() as string, [join(folder, 'tracing', 'traced_call.py')]),
   ]);
   await traced.stop();

@@ -132,7 +132,7 @@ test(
       }
     }
     expect(answers.get('npm test')).toMatch(/pass 3/);
-    expect(answers.get('npx tsx caller.ts')).toBe('4');
+    expect(answers.get('node caller.ts')).toBe('4');
     expect(answers.get('venv/bin/python caller.py')).toBe('4');
     expect(answers.get("npx celeriac call tasks.add -a '[2, 2]' --wait")).toBe('4');
     // npm passes TERM on, and the script begins with `exec`.

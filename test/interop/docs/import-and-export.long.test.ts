@@ -35,8 +35,7 @@ async function openProject(database: string) {
   const [folder, broker, url] = [tempFolder(), redis.freshDb(), await postgresql.create(database)];
   for (const name of ['node_modules', 'moved']) mkdirSync(join(folder, name));
   symlinkSync(root, join(folder, 'node_modules', 'celeriac'), 'dir');
-  for (const name of ['postgres', 'tsx'])
-    symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name));
+  for (const name of ['postgres']) symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name));
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   writeFileSync(
     join(folder, 'tasks.ts'),
@@ -127,8 +126,7 @@ test('the export writes every row once', async () => {
 test("the tutorial's test passes, and fails with one transaction around the list", async () => {
   const { folder, env } = await openProject('tested');
   const options = { cwd: folder, env: { ...process.env, ...env, NODE_OPTIONS: '' } };
-  const runTest = () =>
-    promisify(execFile)(process.execPath, ['--import', 'tsx', '--test', 'import-rows.test.ts'], options);
+  const runTest = () => promisify(execFile)(process.execPath, ['--test', 'import-rows.test.ts'], options);
   expect((await runTest()).stdout).toMatch(/pass 1/u);
 
   const file = join(folder, 'moved', 'import-rows.ts');

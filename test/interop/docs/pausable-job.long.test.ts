@@ -27,7 +27,7 @@ function newProject(): string {
   mkdirSync(join(modules, '.bin'), { recursive: true });
   symlinkSync(root, join(modules, 'celeriac'), 'dir');
   symlinkSync(join(root, 'dist', 'cli', 'main.js'), join(modules, '.bin', 'celeriac'));
-  for (const name of ['tsx', 'typescript', 'postgres', '@types'])
+  for (const name of ['typescript', 'postgres', '@types'])
     symlinkSync(join(root, 'node_modules', name), join(modules, name));
   writeFileSync(join(project, 'package.json'), '{}');
   return project;
@@ -131,7 +131,7 @@ test('a job that is moved as the page says pauses and resumes from Python, and e
 const CARELESS_JOB = `
 import * as fs from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
-import { app } from '../tasks.js';
+import { app } from '../tasks.ts';
 
 const inProject = (name: string) => new URL('../' + name, import.meta.url);
 

@@ -26,7 +26,6 @@ beforeAll(async () => {
   project = tempFolder();
   mkdirSync(join(project, 'node_modules'));
   symlinkSync(root, join(project, 'node_modules', 'celeriac'), 'dir');
-  symlinkSync(join(root, 'node_modules', 'tsx'), join(project, 'node_modules', 'tsx'), 'dir');
   writeFileSync(join(project, 'tasks.ts'), block('ts'));
   writeFileSync(join(project, 'caller.py'), block('python'));
   // Celery's own variables win over the URLs in the code, so a program can be redirected.

@@ -42,7 +42,7 @@ function block(page: string, part: string): string {
 }
 
 function startNode(code: string, queue = 'node'): Promise<RunningWorker> {
-  project.write('main.ts', `import { app as main } from './tasks.js';\n${code}\nexport { main as app };`);
+  project.write('main.ts', `import { app as main } from './tasks.ts';\n${code}\nexport { main as app };`);
   return startWorker({ broker }, { app: project.path('main.ts'), args: ['-Q', queue, '-c', '1'], env: project.env });
 }
 
@@ -189,9 +189,9 @@ test('a server streams the progress of a job that fans out, and ends the stream 
     `import { once } from 'node:events';
      import { createServer } from 'node:http';
      import { startWorker } from 'celeriac';
-     import { fulfilAll } from './bulk.js';
-     import { streamProgress } from './progress.js';
-     import { app } from './tasks.js';
+     import { fulfilAll } from './bulk.ts';
+     import { streamProgress } from './progress.ts';
+     import { app } from './tasks.ts';
      const { id } = await fulfilAll.delay(Array.from({ length: 60 }, (_, index) => 'A' + index));
      const server = createServer((_request, response) => void streamProgress(id, response));
      await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -205,7 +205,7 @@ test('a server streams the progress of a job that fans out, and ends the stream 
      await worker.stop();
      server.close().closeAllConnections();`,
   );
-  const { code, stdout, stderr } = await project.run(process.execPath, ['--import', 'tsx', 'server.ts']);
+  const { code, stdout, stderr } = await project.run(process.execPath, ['server.ts']);
   expect([code, stderr]).toEqual([0, '']);
   const [headers, ...parts] = stdout.trim().split('\n\n');
   expect(headers).toBe('no; no-cache, no-transform');

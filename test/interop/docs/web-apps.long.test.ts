@@ -41,7 +41,7 @@ function installCeleriac(): void {
   const needed = Object.entries(packages).filter(([path, { dev, devOptional }]) => path !== '' && !dev && !devOptional);
   for (const path of ['package.json', 'dist', ...needed.map(([each]) => each)])
     if (existsSync(join(root, path))) cpSync(join(root, path), join(modules, 'celeriac', path), { recursive: true });
-  for (const name of ['tsx', 'typescript', '@types/node'])
+  for (const name of ['typescript', '@types/node'])
     symlinkSync(join(root, 'node_modules', name), join(modules, name), 'dir');
 }
 
@@ -49,8 +49,13 @@ beforeAll(async () => {
   cpSync(join(root, 'test', 'fixtures', 'web-app'), project, { recursive: true });
   await (await script('bootstrap/node-modules')).ensureNodeModules({ log: keptLog(), folder: project });
   installCeleriac();
-  // What `npm init -y` writes.
-  const manifest = { name: 'shop', type: 'commonjs', scripts: { test: 'echo "Error: no test specified" && exit 1' } };
+  // What `npm init -y` and `npm install next typescript` write.
+  const manifest = {
+    name: 'shop',
+    type: 'commonjs',
+    scripts: { test: 'echo "Error: no test specified" && exit 1' },
+    dependencies: { next: '*', typescript: '*' },
+  };
   write('package.json', JSON.stringify(manifest));
   const main = join(modules, 'celeriac', 'dist', 'cli', 'main.js');
   await node(main, 'init');
@@ -66,7 +71,7 @@ test("after npm init -y, the manual's first call works, also as a minified ES bu
   const [, code = ''] =
     /^```ts\n([^]*?)^```/mu.exec(readFileSync(join(root, 'docs', 'write', 'calling.md'), 'utf8')) ?? [];
   write('send.ts', code.replace('timeout: 10', 'timeout: 120'));
-  expect(await node('--import', 'tsx', 'send.ts')).toBe('4');
+  expect(await node('send.ts')).toBe('4');
 
   // No node_modules is above this folder.
   const deployed = tempFolder();
@@ -83,9 +88,9 @@ test("after npm init -y, the manual's first call works, also as a minified ES bu
 test('the routes for Fastify and Hono send their task', async () => {
   write(
     'check.mjs',
-    `import { server as fastify } from './fastify.js';
-    import hono from './hono.js';
-    import { app } from './tasks.js';
+    `import { server as fastify } from './fastify.ts';
+    import hono from './hono.ts';
+    import { app } from './tasks.ts';
     const sent = [
       (await fastify.inject({ method: 'POST', url: '/greetings/Ada' })).json(),
       await (await hono.request('/greetings/Bob', { method: 'POST' })).json(),
@@ -93,15 +98,15 @@ test('the routes for Fastify and Hono send their task', async () => {
     console.log((await Promise.all(sent.map(({ id }) => app.asyncResult(id).get({ timeout: 120 })))).join(' '));
     await fastify.close();`,
   );
-  expect(await node('--import', 'tsx', 'check.mjs')).toBe('Hello, Ada! Hello, Bob!');
+  expect(await node('check.mjs')).toBe('Hello, Ada! Hello, Bob!');
 });
 
 test("a route in Next.js' standalone output sends a task, and its errors keep their names", async () => {
   write('next.config.mjs', "export default { output: 'standalone' };");
   write(
     'app/check/route.ts',
-    `import { importShop } from '../../imports.js';
-    import { app } from '../../tasks.js';
+    `import { importShop } from '../../imports.ts';
+    import { app } from '../../tasks.ts';
     export async function POST(request: Request) {
       const result = await app.asyncResult(await request.text()).get({ timeout: 120 });
       const late = await (await importShop.applyAsync({ args: ['s1'], queue: 'unserved' }))

@@ -55,7 +55,7 @@ describe('with kills', () => {
       ORDERS: '6',
     };
     const start = (file: string, ready: RegExp | null = /ready/u) =>
-      launch(process.execPath, ['--import', 'tsx', join(shop, file)], env, ready);
+      launch(process.execPath, [join(shop, file)], env, ready);
     const work = () =>
       startWorker(
         { broker },

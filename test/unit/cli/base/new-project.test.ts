@@ -1,5 +1,11 @@
 import { expect, test } from '@jest/globals';
-import { serializeManifest, projectFiles, withScripts, type Manifest } from '../../../../src/cli/base/new-project.ts';
+import {
+  isNew,
+  serializeManifest,
+  projectFiles,
+  withScripts,
+  type Manifest,
+} from '../../../../src/cli/base/new-project.ts';
 import { findTarball } from '../../../../src/cli/base/tarball.ts';
 
 test('a generated JavaScript project has no types and needs no compiler', () => {
@@ -31,7 +37,9 @@ test('existing npm scripts are kept, except for the placeholder test script of n
 
 test('only a project without code and scripts gets "type": "module"', () => {
   const typeOf = (manifest: Manifest, hasModules: boolean): unknown =>
-    withScripts(manifest, { name: 'shop', isTypeScript: true, hasModules }).manifest['type'];
+    withScripts(manifest, { name: 'shop', isTypeScript: true, isCommonJs: !isNew(manifest, hasModules) }).manifest[
+      'type'
+    ];
   const fromNpmInit = {
     name: 'shop',
     type: 'commonjs',
