@@ -11,7 +11,7 @@ import { run } from '../bootstrap/run.mjs';
 import { projectRoot, workers } from './places.mjs';
 
 /** The release that the current code is compared with. */
-export const RELEASE = 'f9f2159b';
+export const RELEASE = '07ac3038';
 export const releaseRoot = inCache('bench', RELEASE);
 
 const SOURCES = ['src', 'scripts', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];

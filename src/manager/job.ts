@@ -103,7 +103,7 @@ export interface Job {
   readonly worker: string | null;
   /** False if the process that created or requeued the job has not sent its message yet, or crashed before sending it. @internal */
   readonly isSent: boolean;
-  /** False while a manager of 1.4.6 has only named the job in `resumedAs`, which may then not exist. @internal */
+  /** False if a manager of 1.4.6 has only named the job in `resumedAs`, which may then not exist. @internal */
   readonly isResumeSent: boolean;
   /** True if the job's worker died and the resulting failure has not been stored yet. @internal */
   readonly isLost: boolean;
@@ -197,7 +197,7 @@ export function indexEntryOf(job: Job): IndexEntry {
 
 /**
  * True if the job is canceled but its dependent tasks (such as its chain or chord) have not been notified. This happens
- * if the manager or the worker crashed first, or if a worker of 1.4.6 paused the job at the same time.
+ * if the manager or the worker crashed first.
  */
 export function isHalfCancelled(job: Job, { record }: StoredJob): boolean {
   if (job.status !== 'cancelled' || record?.resumedAs != null) return false;

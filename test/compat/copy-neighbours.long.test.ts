@@ -1,4 +1,4 @@
-/** Workers of 1.4.6 and current ones take turns on the calls and copies of a job. A queue decides which one gets a message. */
+/** Workers of 2.0.0 and current ones take turns on the calls and copies of a job. A queue decides which one gets a message. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { STANDARD_KEYS as keys } from '../../src/features/jobs/store/format/keys.ts';
@@ -14,7 +14,7 @@ type Side = 'old' | 'new';
 const MODULE = join(import.meta.dirname, 'lib', 'copy-tasks.mjs');
 const server = useRedis();
 
-describeWithRelease('beside a worker of 1.4.6', () => {
+describeWithRelease('beside a worker of 2.0.0', () => {
   let app: Celeriac;
   let manager: JobManager;
   let workers: Record<Side, RunningWorker>;
@@ -77,7 +77,7 @@ describeWithRelease('beside a worker of 1.4.6', () => {
     expect(await runs(id)).toEqual([first]);
   });
 
-  test('a copy does not run beside the retry of a second call that 1.4.6 has started', async () => {
+  test('a copy does not run beside the retry of a second call that 2.0.0 has started', async () => {
     await send('flaky', 'stale', 'new');
     await ends('stale', 1);
     expect(await record('stale', 'HGET', 'outcome')).toMatch(/^finished /);
@@ -97,7 +97,7 @@ describeWithRelease('beside a worker of 1.4.6', () => {
     expect((await runs('stale')).slice(0, 3)).toEqual(['new', 'old', 'old']);
   });
 
-  test('1.4.6 runs a new call that a current worker has parked', async () => {
+  test('2.0.0 runs a new call that a current worker has parked', async () => {
     const id = 'parked';
     const approve = async (run: number) => {
       await waits(id);

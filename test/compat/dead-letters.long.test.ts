@@ -1,4 +1,4 @@
-/** The CLI of 1.4.6 can list and requeue the dead letters that current workers store for failed tasks. */
+/** The CLI of 2.0.0 can list and requeue the dead letters that current workers store for failed tasks. */
 import { beforeAll, expect } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ beforeAll(async () => {
   autoClose(await startTestWorker(app));
 });
 
-testWithRelease('the CLI of 1.4.6 lists and requeues the dead letter of a permanently failed task', async () => {
+testWithRelease('the CLI of 2.0.0 lists and requeues the dead letter of a permanently failed task', async () => {
   const main = join(await releasedCheckout(), 'dist', 'cli', 'main.js');
   const letters = async (...args: string[]): Promise<string> =>
     (await promisify(execFile)(process.execPath, [main, '-b', url, 'dead-letter', ...args])).stdout;

@@ -1,5 +1,5 @@
 /**
- * Workers of 1.4.6 and current ones share one Redis, as during a rolling upgrade or a rollback. Each finishes the work that
+ * Workers of 2.0.0 and current ones share one Redis, as during a rolling upgrade or a rollback. Each finishes the work that
  * the other leaves, and nothing runs twice.
  */
 import { beforeAll, beforeEach, expect, test } from '@jest/globals';
@@ -21,11 +21,11 @@ const PARTS = 5;
 const FORMAT_2 = '04f51eb';
 const hasFormat2 = (await whyNotReleased(FORMAT_2)) === undefined;
 
-type Version = '1.4.6' | 'current';
+type Version = '2.0.0' | 'current';
 
 const BOTH_WAYS: [Version, Version][] = [
-  ['1.4.6', 'current'],
-  ['current', '1.4.6'],
+  ['2.0.0', 'current'],
+  ['current', '2.0.0'],
 ];
 
 const server = useRedis();
@@ -55,11 +55,11 @@ class Deployment {
   }
 }
 
-describeWithRelease('a worker of 1.4.6 beside a current worker', () => {
+describeWithRelease('a worker of 2.0.0 beside a current worker', () => {
   let deployment: Deployment;
   beforeAll(async () => {
     deployment = new Deployment();
-    await Promise.all([deployment.start('1.4.6', '-c', '3'), deployment.start('current', '-c', '3')]);
+    await Promise.all([deployment.start('2.0.0', '-c', '3'), deployment.start('current', '-c', '3')]);
   });
 
   test('an old and a current worker count header results of the same chords, and each body runs once', async () => {
@@ -166,7 +166,7 @@ describeWithRelease('a current worker that died before it validated its batch', 
     deployment = new Deployment();
   });
 
-  test('a worker of 1.4.6 runs the fetched messages, and dead-letters the malformed one', async () => {
+  test('a worker of 2.0.0 runs the fetched messages, and dead-letters the malformed one', async () => {
     const { redis, app } = deployment;
     await redis.command('LPUSH', 'celery', '{}, "", "other"]');
     const sent = await Promise.all([1, 2].map((value) => app.sendTask('echo', { args: [value] })));
@@ -205,9 +205,9 @@ describeWithRelease('the wait lists of limits, shared by two releases', () => {
   const waiting = async (): Promise<number> =>
     Number(await deployment.redis.command('ZCARD', 'celeriac:waiting:celery'));
 
-  test('a worker of 1.4.6 and a current one share a concurrency limit, and the current one finishes the backlog', async () => {
+  test('a worker of 2.0.0 and a current one share a concurrency limit, and the current one finishes the backlog', async () => {
     const env = { CELERIAC_QUEUE_LIMITS: JSON.stringify({ celery: { fairBy: 'customer', concurrency: 3 } }) };
-    const [old] = await Promise.all([start('1.4.6', env), start('current', env)]);
+    const [old] = await Promise.all([start('2.0.0', env), start('current', env)]);
     const sent = await Promise.all(
       Array.from({ length: 200 }, (_, i) =>
         deployment.app.sendTask('counted', { args: [deployment.marks, `c${i % 3}`] }),

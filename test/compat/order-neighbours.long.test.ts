@@ -12,12 +12,12 @@ import { until } from '../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', 'fixtures', 'apps', 'ordered.mjs');
 
-describeWithRelease('ordered tasks beside a worker of 1.4.6', () => {
+describeWithRelease('ordered tasks beside a worker of 2.0.0', () => {
   const server = useRedis();
 
   test.each([
-    ['1.4.6', 'current'],
-    ['current', '1.4.6'],
+    ['2.0.0', 'current'],
+    ['current', '2.0.0'],
   ])('running, waiting and retrying tasks of a killed "%s" worker finish on a "%s" worker', async (first, next) => {
     const url = server.freshDb();
     const [client, redis] = [autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url })), testPort(url)];

@@ -4,11 +4,16 @@ import { join } from 'node:path';
 import { Celeriac, JobManager } from '../../src/index.ts';
 import { autoClose, useRedis } from '../support/fixture.ts';
 import { startWorker } from '../support/processes.ts';
-import { RELEASE, releasedApp, whyNotReleased } from '../support/released.ts';
+import { FORMAT_15, RELEASE, releasedApp, whyNotReleased } from '../support/released.ts';
 import { endLeases } from '../support/time-passes.ts';
 import { until } from '../support/until.ts';
 
-const COMMITS: Record<string, string> = { '1.3.2': 'e7a9ab2', '1.3.3': '222c2f3', '1.4.6': RELEASE };
+const COMMITS: Record<string, string> = {
+  '1.3.2': 'e7a9ab2',
+  '1.3.3': '222c2f3',
+  '1.4.6': FORMAT_15,
+  '2.0.0': RELEASE,
+};
 const MODULE = join(import.meta.dirname, 'lib', 'replacing-tasks.mjs');
 const server = useRedis();
 
@@ -16,15 +21,17 @@ const codeOf = async (version: string) =>
   version === 'current' ? { app: MODULE } : releasedApp(MODULE, COMMITS[version]);
 
 ((await whyNotReleased(...Object.values(COMMITS))) === undefined ? test : test.skip).each([
-  ['another task', 'current', '1.4.6', ''],
-  ['a chain', 'current', '1.4.6', ''],
-  ['its own task', 'current', '1.4.6', 'celery'],
-  ['another task', '1.4.6', 'current', 'celery'],
-  ['its own task', '1.4.6', 'current', ''],
-  // Stored data that no dump has: what a worker of format 10 or 11 leaves if it dies here.
+  ['another task', 'current', '2.0.0', ''],
+  ['a chain', 'current', '2.0.0', ''],
+  ['its own task', 'current', '2.0.0', 'celery'],
+  ['another task', '2.0.0', 'current', 'celery'],
+  ['its own task', '2.0.0', 'current', ''],
+  // Stored data that no dump has: what a worker of format 10, 11 or 15 leaves if it dies here.
   ['its own task', '1.3.2', 'current', ''],
   ['another task', '1.3.3', 'current', 'celery'],
   ['its own task', '1.3.3', 'current', 'celery'],
+  ['another task', '1.4.6', 'current', 'celery'],
+  ['its own task', '1.4.6', 'current', ''],
 ])('a job replaced with %s on %s does not start over on %s (exchange "%s")', async (shape, first, next, exchange) => {
   const broker = server.freshDb();
   const app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker }));

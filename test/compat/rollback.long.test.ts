@@ -1,4 +1,4 @@
-/** Worker, beat and manager go back to 1.4.6, over the data that the current ones have written. */
+/** Worker, beat and manager go back to 2.0.0, over the data that the current ones have written. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ const APP = join(root, 'test', 'fixtures', 'apps', 'rolled-back.mjs');
 
 const server = useRedis();
 
-type Version = '1.4.6' | 'current';
+type Version = '2.0.0' | 'current';
 type Body = Readonly<Record<string, unknown>>;
 
 class Deployment {
@@ -74,7 +74,7 @@ class Deployment {
   }
 }
 
-describeWithRelease('a rollback to 1.4.6', () => {
+describeWithRelease('a rollback to 2.0.0', () => {
   const ids: Record<string, unknown> = {};
   let deployment: Deployment;
   let released: RunningWorker[];
@@ -110,9 +110,9 @@ describeWithRelease('a rollback to 1.4.6', () => {
 
     writeFileSync(join(deployment.folder, 'rolled-back'), '');
     released = await Promise.all([
-      deployment.startWorker('1.4.6', 'celery,later'),
-      deployment.startManager('1.4.6'),
-      deployment.startBeat('1.4.6'),
+      deployment.startWorker('2.0.0', 'celery,later'),
+      deployment.startManager('2.0.0'),
+      deployment.startBeat('2.0.0'),
     ]);
   }, 300_000);
 

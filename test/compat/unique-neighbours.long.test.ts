@@ -1,4 +1,4 @@
-/** Current workers share unique keys with workers of 1.4.6, as during an upgrade. */
+/** Current workers share unique keys with workers of 2.0.0, as during an upgrade. */
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ import { until } from '../support/until.ts';
 const APP = join(import.meta.dirname, '..', 'fixtures', 'apps', 'limits.mjs');
 const keys = new BrokerKeys();
 
-describeWithRelease('unique tasks beside a worker of 1.4.6', () => {
+describeWithRelease('unique tasks beside a worker of 2.0.0', () => {
   const server = useRedis();
   let redis: RedisPort;
   let client: Celeriac;

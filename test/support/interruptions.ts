@@ -8,7 +8,7 @@ import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import { Celeriac, JobManager } from '../../src/index.ts';
 import { autoClose } from './cleanup.ts';
 import { startWorker } from './processes.ts';
-import { releasedApp } from './released.ts';
+import { FORMAT_15, releasedApp } from './released.ts';
 import { endLeases } from './time-passes.ts';
 import { until } from './until.ts';
 import { usageWarnings } from './usage-warnings.ts';
@@ -59,10 +59,6 @@ export const PLANS: readonly Plan[] = Object.entries(KINDS).flatMap(([kind, time
   ),
 );
 
-/** Matches the warning of 1.4.6 for a task whose handler and progress both save. */
-const TWO_WRITERS =
-  /Task (?:save|save a number|save with a parameter|pausePoint): both its handler and task\.progress/u;
-
 /** Returns the rows that the three runs must process. Only those that the job has not saved are repeated. */
 function expectedRows({ kind, stops }: Plan): string {
   let [rows, saved] = ['', 0];
@@ -75,8 +71,8 @@ function expectedRows({ kind, stops }: Plan): string {
 }
 
 interface Setup {
-  /** The runs, from 0 to 2, that a worker of 1.4.6 gets. */
-  readonly releasedRuns?: readonly number[];
+  /** The commit of the release that gets a run, from 0 to 2. The current code gets the others. */
+  readonly releasedRuns?: Readonly<Record<number, string>>;
   readonly args?: readonly string[];
   /** Resumes the jobs, and returns their new ids. */
   readonly resume?: (ids: string[]) => Promise<string[]>;
@@ -86,7 +82,7 @@ export async function expectPositionsKept(broker: string, plans: readonly Plan[]
   const app = autoClose(new Celeriac('client', { brokerUrl: broker, resultBackend: broker }));
   const manager = autoClose(new JobManager(app));
   const resumeAll = (ids: string[]) => Promise.all(ids.map((id) => manager.resumeJob(id)));
-  const { releasedRuns = [], args = ['-c', String(plans.length)], resume = resumeAll } = setup;
+  const { releasedRuns = {}, args = ['-c', String(plans.length)], resume = resumeAll } = setup;
   const count = async (...command: [string, ...string[]]) => Number(await app.broker.command(...command));
   const keys = new BrokerKeys();
   const jobs: { plan: Plan; id: string }[] = [];
@@ -94,7 +90,7 @@ export async function expectPositionsKept(broker: string, plans: readonly Plan[]
   expect(jobs.length).toBeGreaterThan(0);
 
   for (const run of [0, 1, 2]) {
-    const code = releasedRuns.includes(run) ? await releasedApp(MODULE) : { app: MODULE };
+    const code = run in releasedRuns ? await releasedApp(MODULE, releasedRuns[run]) : { app: MODULE };
     // A retry goes to a queue that only the later workers consume.
     const queues = ['celery', 'after-run-1', 'after-run-2'].slice(0, run + 1).join(',');
     const worker = await startWorker({ broker }, { ...code, args: [...args, '-Q', queues] });
@@ -113,7 +109,8 @@ export async function expectPositionsKept(broker: string, plans: readonly Plan[]
     );
     await worker.kill();
     await worker.ended;
-    expect(usageWarnings(worker.output()).filter((line) => !TWO_WRITERS.test(line))).toEqual([]);
+    // 1.4.6 warns about a task whose handler and progress both save.
+    if (releasedRuns[run] !== FORMAT_15) expect(usageWarnings(worker.output())).toEqual([]);
     await endLeases(app.broker);
     const stopped = stoppedBy('pause', 'failure');
     const ids = await resume(stopped.map((job) => job.id));

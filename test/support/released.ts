@@ -20,8 +20,10 @@ import { promisify } from 'node:util';
 const root = join(import.meta.dirname, '..', '..');
 const run = promisify(execFile);
 
-/** The commit of 1.4.6. An older release may only write data for a test, and must stop before another process starts. */
-export const RELEASE = 'f9f2159';
+/** The commit of 2.0.0. An older release may only write data for a test, and must stop before another process starts. */
+export const RELEASE = '07ac3038';
+/** The commit of 1.4.6, which writes format 15. */
+export const FORMAT_15 = 'f9f2159';
 
 /** Returns why a commit is unavailable (as in a shallow clone or a tarball), or undefined if all are available. */
 export async function whyNotReleased(...commits: string[]): Promise<string | undefined> {
@@ -35,7 +37,7 @@ export async function whyNotReleased(...commits: string[]): Promise<string | und
   return undefined;
 }
 
-const isAvailable = (await whyNotReleased(RELEASE)) === undefined;
+const isAvailable = (await whyNotReleased(RELEASE, FORMAT_15)) === undefined;
 export const testWithRelease = isAvailable ? test : test.skip;
 export const describeWithRelease = isAvailable ? describe : describe.skip;
 
@@ -57,6 +59,8 @@ export async function releasedApp(module: string, commit = RELEASE): Promise<{ c
 export async function releasedCheckout(commit = RELEASE): Promise<string> {
   const folder = join(root, '.cache', 'released', commit);
   if (!existsSync(folder)) await build(commit, folder);
+  // An older release only writes some data, for which it loads few of its packages.
+  if (commit !== RELEASE) return folder;
   const { dependencies } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as { dependencies: object };
   const missing = Object.keys(dependencies).filter((name) => !existsSync(join(root, 'node_modules', name)));
   if (missing.length > 0)

@@ -68,7 +68,6 @@ const rowsOf = (length) => Array.from({ length }, (_, at) => ({ id: randomUUID()
 const list = (task, length) => task.processWithCheckpoints(rowsOf(length), () => undefined);
 function cursor(task, length, each = () => undefined) {
   const rows = rowsOf(length);
-  // Not pages, of which 1.4.6 reads only the first.
   const read = (after) => rows.slice(after + 1).values();
   return task.processWithCursor({ start: -1, read, cursorOf: ({ at }) => at }, each);
 }

@@ -1,6 +1,5 @@
 /** Job lists and their index, including many jobs with the same timestamp, and expired jobs. */
 import { beforeAll, expect, test } from '@jest/globals';
-import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { JobStore } from '../../../src/features/jobs/store/access/store.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -160,21 +159,7 @@ test('a job that 1.4.6 indexed without its user, who is a UUID, is listed for th
   await store.index.put([{ ...entry('by-uuid', 1000), userId: null }]);
   expect(await listed({ userId }, 1)).toEqual([]);
   await manager.close();
-  await port.command('DEL', store.keys.index('has-tasks'));
+  await port.command('SET', store.keys.index('has-tasks'), '1', 'EX', 86_400);
   await manager.start();
   await until('the job to be listed', async () => (await listed({ userId }, 1)).includes('by-uuid'));
 });
-
-test.each(['meta', 'legacyMeta'] as const)(
-  'such a job is listed too if 1.4.6 indexes it after the first scan, with its user in the %s',
-  async (key) => {
-    const [id, userId] = [`late-${key}`, randomUUID()];
-    const user = `{"__type__": "uuid", "__value__": {"hex": "${userId.replaceAll('-', '')}"}}`;
-    await manager.close();
-    await port.command('SET', store.keys.index('has-tasks'), '1');
-    await port.command('SET', store.keys[key](id), `{"metadata": {"user_id": ${user}}}`);
-    await store.index.put([{ ...entry(id, 1000), userId: null }]);
-    await manager.start();
-    await until('the job to be listed', async () => (await listed({ userId }, 1)).includes(id));
-  },
-);

@@ -4,7 +4,7 @@ import { existsSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { adoptedApp, COMMAND, Project, type Ended } from '../../support/adopting.ts';
 import { findPython } from '../../support/processes.ts';
-import { releasedCheckout, testWithRelease } from '../../support/released.ts';
+import { FORMAT_15, RELEASE, releasedCheckout, testWithRelease } from '../../support/released.ts';
 
 const UNCHANGED = { code: 0, stdout: 'The Python app has not changed.\n', stderr: '' };
 
@@ -112,7 +112,10 @@ describe('migrated tasks', () => {
     expect((await adopt(['--check'])).stderr).toContain(`${FILE} is out of date: the parameter list was`);
   });
 
-  testWithRelease('a task adopted by 1.4.6 passes --check, and gets a .new file only when it changes', async () => {
+  testWithRelease.each([
+    ['1.4.6', FORMAT_15],
+    ['2.0.0', RELEASE],
+  ])('a task adopted by %s passes --check, and gets a .new file only when it changes', async (_version, commit) => {
     project = new Project({
       STORE_BROKER: 'redis://127.0.0.1:1/0',
       STORE_BACKEND: 'redis://127.0.0.1:1/1',
@@ -120,7 +123,7 @@ describe('migrated tasks', () => {
     });
     const source = adoptedApp('store').replaceAll('store.', 'shop.');
     project.write('shop.py', source);
-    const released = join(await releasedCheckout(), 'dist', 'cli', 'main.js');
+    const released = join(await releasedCheckout(commit), 'dist', 'cli', 'main.js');
     expect(await adopt(['--task', 'shop.resize', '--task', 'video.cut'], {}, released)).toMatchObject({ code: 0 });
     project.write(FILE, project.read(FILE).replace('isWritten = false', 'isWritten = true'));
     expect(await adopt(['--check'])).toEqual(UNCHANGED);

@@ -188,7 +188,7 @@ test('statistics show depth, rates and time until empty for a queue without work
   expect([series?.depth[0], series?.depth.includes(100)]).toEqual([null, true]);
 });
 
-testWithRelease('managers of 1.4.6 and of this version take over history recording from each other', async () => {
+testWithRelease('managers of 2.0.0 and of this version take over history recording from each other', async () => {
   const checkout = await releasedCheckout();
   const folder = tempFolder();
   writeFileSync(

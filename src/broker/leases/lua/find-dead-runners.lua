@@ -1,5 +1,5 @@
 -- Scores each instance in `runners` that is no longer registered with the time at which that was first seen. Recovery
--- cannot do this, because it may be the work of a 1.4.6 worker.
+-- does not record that time.
 --
 -- KEYS  1 runners, 2 members    ARGV  1 seconds
 -- Returns the instances that have been gone for that long.

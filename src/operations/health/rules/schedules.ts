@@ -8,7 +8,7 @@ import { THRESHOLDS } from '../thresholds.ts';
 
 /** The beats of celeriac send each run once, unless their entries differ or they may not share their last runs. */
 const OTHER_BEAT =
-  'stop any beat of Python or of an older release. If several celeriac beats run, give them the same entries, and check their logs';
+  'stop any beat of Python. If several celeriac beats run, give them the same entries, and check their logs';
 /** A Python beat that already waits tries the lock only every five minutes, so it must start after the deletion. */
 const STALE_LOCK =
   'If a beat was killed, the next one waits for its lock: stop all beats, delete that key (by default redbeat::lock), and start them';

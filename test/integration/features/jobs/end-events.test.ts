@@ -60,7 +60,7 @@ test.each([true, false])(
 );
 
 (isReleaseRun ? testWithRelease : test.skip)(
-  'a manager of 1.4.6 counts a paused job once',
+  'a manager of 2.0.0 counts a paused job once',
   async () => {
     const url = server.freshDb();
     const main = join(await releasedCheckout(), 'dist', 'cli', 'main.js');

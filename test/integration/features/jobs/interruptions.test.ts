@@ -2,7 +2,7 @@
 import { test } from '@jest/globals';
 import { useRedis } from '../../../support/fixture.ts';
 import { expectPositionsKept, PLANS } from '../../../support/interruptions.ts';
-import { testWithRelease } from '../../../support/released.ts';
+import { FORMAT_15, RELEASE, testWithRelease } from '../../../support/released.ts';
 
 const server = useRedis();
 
@@ -25,10 +25,11 @@ test('a job keeps its position in pool prefork', async () => {
 }, 240_000);
 
 testWithRelease.each([
-  ['first and last run', [0, 2]],
-  ['second run', [1]],
+  ['2.0.0 has its first and last run', { 0: RELEASE, 2: RELEASE }],
+  ['2.0.0 has its second run', { 1: RELEASE }],
+  ['1.4.6 has begun it', { 0: FORMAT_15 }],
 ])(
-  'a job keeps its position if 1.4.6 has its %s',
+  'a job keeps its position if %s',
   (_, releasedRuns) =>
     expectPositionsKept(
       server.freshDb(),

@@ -705,7 +705,7 @@ test('the keys of a job get their TTL if a revoke or a Python manager has ended 
 });
 
 ((await whyNotReleased(FORMAT_7)) === undefined ? test : test.skip)(
-  'jobs that 1.2.0 has suspended are kept after the upgrade, and 1.4.6 finishes them after the way back',
+  'jobs that 1.2.0 has suspended are kept after the upgrade, and 2.0.0 finishes them after the way back',
   async () => {
     const url = server.freshDb();
     const shop = await open(QUICK, url);

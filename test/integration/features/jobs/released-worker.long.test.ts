@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Celeriac, JobManager } from '../../../../src/index.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
-import { releasedCheckout, testWithRelease } from '../../../support/released.ts';
+import { FORMAT_15, releasedCheckout, testWithRelease } from '../../../support/released.ts';
 import { until } from '../../../support/until.ts';
 
 const server = useRedis();
@@ -14,7 +14,7 @@ const module = join(import.meta.dirname, '../../../fixtures/apps/calls.mjs');
 testWithRelease(
   'the job finishes with the result of the child that 1.4.6 has sent',
   async () => {
-    const checkout = await releasedCheckout();
+    const checkout = await releasedCheckout(FORMAT_15);
     // There, `celeriac` is the released package.
     const oldModule = join(checkout, 'calls.mjs');
     writeFileSync(oldModule, readFileSync(module, 'utf8').replaceAll('task.call(', 'task.step('));

@@ -236,7 +236,7 @@ test(
 );
 
 testWithRelease(
-  `a worker of 1.4.6 and a current one continue each other's jobs (seed ${seed})`,
+  `a worker of 2.0.0 and a current one continue each other's jobs (seed ${seed})`,
   async () => {
     const random = seededRandom(seed + 400);
     const programs = Array.from({ length: 10 }, (_, n) => randomProgram(random, n, 3, true));

@@ -1,4 +1,4 @@
-/** Copies of a job's message beside Python, and beside the workers of release 1.3.0. */
+/** Copies of a job's message beside Python, and beside the workers of the previous release. */
 import { beforeEach, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac, JobManager } from '../../../../src/index.ts';
@@ -53,7 +53,7 @@ print('null')`,
   expect(await did()).toEqual(['before', 'bill 0', 'bill 1', 'before', 'bill 2', 'after']);
 });
 
-testWithRelease('a waiting job of 1.4.6 is protected from a copy, and goes on after a rollback', async () => {
+testWithRelease('a waiting job of 2.0.0 is protected from a copy, and goes on after a rollback', async () => {
   const released = await releasedApp(module);
   const send = () => app.sendTask('cycles.bill', { args: [0], taskId: ID });
   const old = await startWorker({ broker }, released);

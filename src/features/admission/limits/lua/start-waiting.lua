@@ -170,7 +170,7 @@ local function serve_queue(number, queue)
       if parent_limit then
         -- This name is not a limit's wait list but an overflow list, which holds the further messages of one `fairBy`
         -- value (see wait-lists.lua). They must pass through the limit's wait list, so its score is normally +inf
-        -- (never ready). The maintenance of 1.4.6 lowers it if the list looks stuck. Restore it,
+        -- (never ready). Before format 16, a list that looked stuck got a lower one. Restore it,
         -- and move the first message to the limit's wait list.
         redis.call('ZADD', wait_lists_key, '+inf', limit_key)
         promote(ledger, queue, parent_limit, limit_key)

@@ -1,6 +1,6 @@
 /**
  * Stores the checkpoint of a list in time proportional to its length. The *whole* checkpoint has the ids of all finished items,
- * and is what Python and 1.4.6 read. It is written at each stop, and when the finished part has doubled. In between, a save
+ * and is what Python reads. It is written at each stop, and when the finished part has doubled. In between, a save
  * stores an *addition* among the list's results: only the new ids, and the other fields of the checkpoint.
  */
 import { randomUUID } from 'node:crypto';

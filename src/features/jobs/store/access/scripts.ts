@@ -172,15 +172,6 @@ export const PAGE = defineScript({
   reply: reply.record({ found: cursors, last: (last) => cursors(last)[0] ?? null }),
 });
 
-export const ADD_TO_SETS = defineScript({
-  file: 'features/jobs/store/lua/job-index-add.lua',
-  call: (additions: readonly (IndexCursor & { readonly set: string })[]) => ({
-    keys: additions.map(({ set }) => set),
-    args: additions.flatMap(({ score, id }) => [score, id]),
-  }),
-  reply: reply.ignored,
-});
-
 export const FORGET = defineScript({
   file: 'features/jobs/store/lua/job-forget.lua',
   call: (sets: readonly string[], ids: readonly string[]) => ({ keys: sets, args: ids }),

@@ -118,8 +118,7 @@ export function statusOf(facts: JobFacts, nowMs: number): JobStatus | null {
     default:
       if (isResumed) return 'resumed';
       if (facts.isWaiting === true && isPaused) return 'paused';
-      // A worker that has lost its lease can still store progress, after another worker has paused the job. A worker of 1.4.6
-      // stores PAUSED only after it has shelved the job.
+      // A worker that has lost its lease can still store progress, after another worker has paused the job.
       return facts.isShelved ? 'paused' : startedStatus(facts, isPaused);
   }
 }

@@ -89,7 +89,7 @@ export async function sendValue(ports: ValuePorts, givenId: string, name: string
       continue;
     }
     const task = await backend.metas.read(id, stored.further).catch((error: unknown) => error as Error);
-    // A parent's step or a manager of 1.4.6 names a successor and copies the journal to it before it creates the job.
+    // A parent's step names a successor and copies the journal to it before it creates the job.
     // So a successor that has only progress is about to exist, and counts as pending.
     const isComing = async (): Promise<boolean> => id !== givenId && (await store.hasProgress(id));
     const status = statusOf(factsOf(stored, task, null), Date.now()) ?? ((await isComing()) ? 'pending' : null);

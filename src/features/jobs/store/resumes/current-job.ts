@@ -26,7 +26,7 @@ export async function currentJob(store: JobStore, id: string): Promise<CurrentJo
   return null;
 }
 
-/** Follows a resumed job to the last of its successors. `isSent` is false while a manager of 1.4.6 has only named that one. */
+/** Follows a resumed job to the last of its successors. `isSent` is false if a manager of 1.4.6 has only named that one. */
 export async function lastSuccessor(store: JobStore, job: StoredJob): Promise<{ last: StoredJob; isSent: boolean }> {
   let last = job;
   let isSent = true;

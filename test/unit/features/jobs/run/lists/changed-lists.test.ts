@@ -134,7 +134,7 @@ test('the content of an item is read just before it starts', async () => {
   expect(events).toEqual(['read a', 'run a', 'read b', 'run b']);
 });
 
-test('a checkpoint keeps the fields that 1.4.6 compares, and one without the hash of the contents is continued', async () => {
+test('a checkpoint keeps the fields of format 15, and one without the hash of the contents is continued', async () => {
   const run = newJob();
   const list = [0, 1, 2, 3].map((sku) => ({ sku }));
   const earlier = { last_index: 3, processed_ids: [0, 1, 2, 3], total_items: 4, items_hash: 'c1cf696c439abc3c' };
