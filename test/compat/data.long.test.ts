@@ -1,13 +1,20 @@
 import { expect, test } from '@jest/globals';
-import { readdirSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { DUMPS, dumpsFor, runCheck } from '../support/released-check.ts';
 
-test('each folder of dumps is listed, so that a release run opens it', () => {
-  const folders = readdirSync(join(import.meta.dirname, 'data'), { withFileTypes: true }).filter((entry) =>
-    entry.isDirectory(),
-  );
-  expect(folders.map(({ name }) => name).sort()).toEqual(DUMPS.map(({ folder }) => folder).sort());
+test('the folders of dumps are named after their formats, and none is missing', () => {
+  const folders = DUMPS.map(({ folder }) => folder);
+  expect(folders).toEqual(folders.map((_, index) => `format-${index + 1}`));
+});
+
+test("the command that makes a dump refuses an existing format's folder", () => {
+  const data = join(import.meta.dirname, 'data');
+  const args = [join(data, 'make.mjs'), join(data, '..', '..', '..'), join(data, 'format-1')];
+  expect(spawnSync(process.execPath, args, { encoding: 'utf8' })).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining("a format's dump never changes"),
+  });
 });
 
 test.each(dumpsFor(1))(

@@ -6,7 +6,7 @@ describe.each([
   ['waiting steps, items ahead of a cursor and priorities in wait lists', 'calls', dumpsFor(6)],
   ['suspended jobs, their values and the errors of steps', 'waits', dumpsFor(7)],
   ['start versions, attempts of steps, timeouts and races', 'lifetimes', dumpsFor(8)],
-  ['carriers, waiting copies, replacements and layouts', 'copies', dumpsFor(9, 12)],
+  ['carriers, waiting copies, replacements and layouts', 'copies', dumpsFor(9)],
   ['the writers of checkpoints', 'marks', dumpsFor(13)],
   ['the cancelled jobs', 'cancels', dumpsFor(14)],
   ['the ends without an outcome', 'ends', dumpsFor(15)],

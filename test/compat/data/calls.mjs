@@ -4,7 +4,7 @@
  * cursor, and priorities in wait lists.
  *
  *   node calls.mjs <built checkout>                      opens each calls.rdb beside this file
- *   node calls.mjs <built checkout> --make <folder>      makes one
+ *   node calls.mjs <built checkout> --make <folder>      makes one, for make.mjs
  */
 import { item, makeOrCheck, openProgram, saveDump } from '../lib/dumps.mjs';
 import { sleep, until } from '../lib/processes.mjs';

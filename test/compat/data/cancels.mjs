@@ -3,7 +3,7 @@
  * Checks the data that format 14 added: the claim of the event of a job that was cancelled while paused.
  *
  *   node cancels.mjs <built checkout>                      opens each cancels.rdb beside this file
- *   node cancels.mjs <built checkout> --make <folder>      makes one
+ *   node cancels.mjs <built checkout> --make <folder>      makes one, for make.mjs
  */
 import { item, makeOrCheck, openProgram, saveDump } from '../lib/dumps.mjs';
 import { until } from '../lib/processes.mjs';

@@ -3,7 +3,7 @@
  * Checks the data that format 15 added: the end of a job whose outcome is not stored.
  *
  *   node ends.mjs <built checkout>                      opens each ends.rdb beside this file
- *   node ends.mjs <built checkout> --make <folder>      makes one
+ *   node ends.mjs <built checkout> --make <folder>      makes one, for make.mjs
  */
 import { item, makeOrCheck, openProgram, saveDump } from '../lib/dumps.mjs';
 import { until } from '../lib/processes.mjs';

@@ -3,7 +3,7 @@
  * Checks the data that format 3 added: failed tasks with their messages, recorded events, a paused queue.
  *
  *   node history.mjs <built checkout>                      opens each history.rdb beside this file
- *   node history.mjs <built checkout> --make <folder>      makes one
+ *   node history.mjs <built checkout> --make <folder>      makes one, for make.mjs
  */
 import { copyFileSync, mkdirSync, realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';

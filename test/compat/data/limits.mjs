@@ -4,7 +4,7 @@
  * letters of failed tasks, collected results of jobs, exported jobs.
  *
  *   node limits.mjs <built checkout>                      opens each limits.rdb beside this file
- *   node limits.mjs <built checkout> --make <folder>      makes one
+ *   node limits.mjs <built checkout> --make <folder>      makes one, for make.mjs
  */
 import { copyFileSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -133,14 +133,6 @@ async function make(dir) {
   // Remove the TTLs, which would expire as the dump ages.
   for (const client of [broker, results])
     for (const key of await client.call('KEYS', '*')) await client.call('PERSIST', key);
-  for (const key of await results.call('KEYS', 'celery-task-meta-*')) {
-    const text = await results.call('GET', key);
-    await results.call(
-      'SET',
-      key,
-      text.replaceAll(cwd, '/srv/shop').replaceAll(root, '/srv/shop/node_modules/celeriac'),
-    );
-  }
   await broker.call('CONFIG', 'SET', 'rdbcompression', 'no');
   await broker.call('SAVE');
   copyFileSync(join(server.dir, 'dump.rdb'), join(dir, 'limits.rdb'));

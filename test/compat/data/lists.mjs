@@ -4,7 +4,7 @@
  * and the marks of a checkpoint.
  *
  *   node lists.mjs <built checkout>                      opens each lists.rdb beside this file
- *   node lists.mjs <built checkout> --make <folder>      makes one
+ *   node lists.mjs <built checkout> --make <folder>      makes one, for make.mjs
  */
 import { item, makeOrCheck, openProgram, reach, saveDump } from '../lib/dumps.mjs';
 import { until } from '../lib/processes.mjs';

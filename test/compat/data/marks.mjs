@@ -3,7 +3,7 @@
  * Checks the data that format 13 added: the mark that says who has saved a checkpoint.
  *
  *   node marks.mjs <built checkout>                      opens each marks.rdb beside this file
- *   node marks.mjs <built checkout> --make <folder>      makes one
+ *   node marks.mjs <built checkout> --make <folder>      makes one, for make.mjs
  */
 import { item, makeOrCheck, openProgram, saveDump } from '../lib/dumps.mjs';
 import { until } from '../lib/processes.mjs';

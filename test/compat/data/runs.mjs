@@ -4,7 +4,7 @@
  * interrupted purge, and a beat's last runs. The Python lock of a paused job is here too.
  *
  *   node runs.mjs <built checkout>                      opens each runs.rdb beside this file
- *   node runs.mjs <built checkout> --make <folder>      makes one
+ *   node runs.mjs <built checkout> --make <folder>      makes one, for make.mjs
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
