@@ -61,6 +61,17 @@ describe('fairBy under a concurrency limit', () => {
     expect(await drain(lines)).toEqual(['a2', 'b1', 'c1', 'a3', 'b2', 'a4', 'a5']);
     expect(await leftovers()).toEqual([]);
   });
+
+  test('an overflow list that format 15 has marked as ready is blocked again, and its tasks stay in order', async () => {
+    const lines = await open({ api: { concurrency: 1 } });
+    for (const field of ['a1', 'a2', 'a3', 'a4']) await stand(lines, redis, field, of('a'));
+    const [running] = await take(lines);
+    const [key, overflow] = ['celeriac:lines:celery', 'behind/3:apiturns/celery:a'];
+    expect(await redis.command('ZADD', key, 'XX', 'CH', 0, overflow)).toBe(1);
+    expect([await takeFields(lines), await redis.command('ZCOUNT', key, '-inf', 0)]).toEqual([[], 0]);
+    if (running?.permit) await lines.permits.releaseAndWait(running.permit, RAN);
+    expect([await drain(lines), await leftovers()]).toEqual([['a2', 'a3', 'a4'], []]);
+  });
 });
 
 test('a message asks again if its permit was released as stale before the reply arrived', async () => {
