@@ -105,9 +105,9 @@ export class Celeriac extends CoreApp {
   };
 
   /**
-   * Defines a task whose handler serves many calls at once. It returns a value or an Error for each item, or nothing.
+   * Defines a task whose handler serves many calls at once. It returns nothing, or a function from an item to its value or Error.
    * Callers send ordinary calls. Not in Celery. Example:
-   * `app.batch('double', { size: 50, wait: 1 }, (calls: [n: number][]) => calls.map(([n]) => n * 2))`
+   * `app.batch('count', { size: 50, wait: 1 }, (calls: [word: string][]) => ([word]) => calls.filter(([other]) => other === word).length)`
    *
    * @throws ConfigError if the name, an option or the handler is invalid.
    */

@@ -69,7 +69,7 @@ test("a batch handler, an eager call within a task, and the errback of a revoked
   const send = (): Promise<unknown> => app.sendTask('plain', ELSEWHERE).then(() => null);
   const inner = app.task('inner', send);
   await app.task('outer', () => inner.apply().then((result) => result.get())).delay();
-  await app.batch('batch', { size: 1, wait: 0.01 }, async () => [await send()]).delay(1);
+  await app.batch('batch', { size: 1, wait: 0.01 }, () => () => send()).delay(1);
   const body = app.signature('plain', ELSEWHERE);
   body.linkError(app.signature('errback', ELSEWHERE));
   await chord([app.signature('inner', { expires: new Date(0) })], body).applyAsync();

@@ -77,7 +77,7 @@ test('a call that shares something is refused outside any scope, and so is a wor
   const { app, manager, step, as } = await shop();
   const cached = app.task('cached', { cache: { key: '{id}' } }, (id: number) => id);
   const unique = app.task('unique', { unique: {} }, () => null);
-  const batched = app.batch('batched', { size: 2, wait: 1 }, (calls: [id: number][]) => calls);
+  const batched = app.batch('batched', { size: 2, wait: 1 }, (_: [id: number][]) => (call) => call);
   const sends: [string, () => Promise<unknown>][] = [
     ['"cached" is cached', () => cached.delay(7)],
     ['"unique" is unique', () => app.sendTask('unique')],

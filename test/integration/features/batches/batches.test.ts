@@ -26,28 +26,31 @@ const PAIRS = { size: 2, wait: 3600 };
 const args = z.object({ text: z.string(), shopId: z.number().nullable().default(1) });
 const join = app.batch('join', { ...PAIRS, args, by: 'shopId' }, (items) => {
   const texts = items.map(({ text }) => text).sort();
-  return items.map(() => findCurrentTask()?.name ?? ofMiddleware.getStore() ?? texts.join(''));
+  return () => findCurrentTask()?.name ?? ofMiddleware.getStore() ?? texts.join('');
 });
 const flaky = app.batch(
   'flaky',
   { size: 30, wait: 0.05, autoretryFor: [RangeError], defaultRetryDelay: 0, maxRetries: 1 },
   (calls: [failures: number][], { requests }) =>
-    requests.map(({ retries }, i) => (retries < Number(calls[i]) ? new RangeError('not yet') : retries)),
+    (call) => {
+      const retries = Number(requests[calls.indexOf(call)]?.retries);
+      return retries < call[0] ? new RangeError('not yet') : retries;
+    },
 );
 const gate = Promise.withResolvers<null>();
-const gated = app.batch('gated', { ...PAIRS, acksLate: true }, async (calls: [][], { signal }) => {
+const gated = app.batch('gated', { ...PAIRS, acksLate: true }, async (_: [][], { signal }) => {
   await gate.promise;
-  return calls.map(() => signal.aborted);
+  return () => signal.aborted;
 });
 let isRefusing = true;
-const limited = app.batch('limited', { ...PAIRS, maxRetries: 0 }, (_: [][], { requests, snooze }) => {
-  if (!isRefusing) return requests.map(({ retries }) => retries);
+const limited = app.batch('limited', { ...PAIRS, maxRetries: 0 }, (calls: [][], { requests, snooze }) => {
+  if (!isRefusing) return (call) => requests[calls.indexOf(call)]?.retries;
   isRefusing = false;
   throw snooze(0.01, { postpone: true } as object);
 });
 const echo = app.task('echo', (value: unknown) => value);
 const headersOf = app.task('headers', { bind: true }, (task) => task.request.headers);
-const forward = app.batch('forward', { size: 1, wait: 0 }, async () => [(await headersOf.delay()).id]);
+const forward = app.batch('forward', { size: 1, wait: 0 }, () => async () => (await headersOf.delay()).id);
 
 beforeAll(async () => {
   const url = redis.freshDb();

@@ -31,7 +31,7 @@ function pairs(handler: BatchHandler, waitSeconds = 3600) {
       });
     }).catch(String);
 }
-const joined: BatchHandler = (items) => items.map(() => items.join(''));
+const joined: BatchHandler = (items) => () => items.join('');
 
 test('a batch closes when it is full, or when its wait is over', async () => {
   const add = pairs(joined, 0.001);
@@ -48,24 +48,28 @@ test('a stop closes open batches, and later ones do not wait', async () => {
 const SNOOZED = expect.stringContaining('Retry in 5s (snoozed)');
 const both = (value: unknown): unknown[] => [value, value];
 test.each<[string, BatchHandler, unknown[]]>([
-  ['a value and an Error', () => [1, new RangeError('no')], [1, 'RangeError: no']],
-  ['promises', () => [Promise.resolve(new Error('a')), Promise.reject(new Error('b'))], ['Error: a', 'Error: b']],
-  ['a list with a hole', () => Object.assign([], { 1: 'b' }), [undefined, 'b']],
+  ['a value and an Error', () => (item: string) => (item === 'a' ? 1 : new RangeError('no')), [1, 'RangeError: no']],
+  [
+    'promises',
+    () => (item: string) => (item === 'a' ? Promise.resolve(new Error('a')) : Promise.reject(new Error('b'))),
+    ['Error: a', 'Error: b'],
+  ],
   ['nothing', () => undefined, both(undefined)],
   ['a rejection', () => Promise.reject(new Error('down')), both('Error: down')],
-  ['too few results', () => [1], both(expect.stringMatching(/^TypeError.*got 2, and returned a list of 1$/u))],
-  ['too many results', () => [1, 2, 3], both(expect.stringContaining('a list of 3'))],
-  ['no list', () => 'ok', both(expect.stringContaining('returned "ok"'))],
+  ['a list', (items) => items, both(expect.stringMatching(/^TypeError.*a function from an item.*returned a list$/u))],
+  ['no function', () => 'ok', both(expect.stringContaining('returned "ok"'))],
   [
-    'the results of a reordered list',
-    (items) => items.reverse().map(String),
-    both(expect.stringContaining('reordered')),
+    'a function after reordering its list',
+    (items) => (items.reverse(), (...given: unknown[]) => given),
+    [['a'], ['b']],
   ],
-  ['nothing for a reordered list', (items) => void items.reverse(), both(undefined)],
-  ['the results of a list that was sorted already', (items) => items.sort().map(String), ['a', 'b']],
-  ['its list with other values', (items) => items.fill('b'), ['b', 'b']],
-  ['the results of a list that it has emptied', (items) => items.splice(0), ['a', 'b']],
-  ['a snooze for one item', (_, { snooze }) => [1, (async () => snooze(5))()], [1, SNOOZED]],
+  [
+    'a snooze for one item',
+    (_, { snooze }) =>
+      (item: string) =>
+        item === 'a' ? 1 : snooze(5),
+    [1, SNOOZED],
+  ],
   [
     'nothing after catching its snooze',
     async (_, { snooze }) => {
@@ -134,13 +138,23 @@ test("a listener of the handler's signal does not run as the member that was abo
 
 test('without a worker, a call is a batch of one that does not wait, and its handler has no current task', async () => {
   const app = new Celeriac('shop', { taskAlwaysEager: true });
-  const task = app.batch('n.double', { size: 9, wait: 3600, params: ['n'] }, (calls: [n: number][]) =>
-    calls.map(([n]) => findCurrentTask()?.name ?? n * 2),
+  const task = app.batch(
+    'n.double',
+    { size: 9, wait: 3600, params: ['n'] },
+    (_: [n: number][]) =>
+      ([n]) =>
+        findCurrentTask()?.name ?? n * 2,
   );
   expect((await runTask(task, { kwargs: { n: 1 } })).result).toBe(2);
   expect(await (await task.delay(2)).get()).toBe(4);
   expect(await task.run(3)).toBe(6);
   await expect(task.applyAsync({})).rejects.toThrow("double() missing 1 required positional argument: 'n'");
+});
+
+test('a handler that returns a list is not retried, because it has done its work', async () => {
+  const options = { size: 2, wait: 1, autoretryFor: [Error] };
+  const task = new Celeriac('shop').batch('rows', options, (calls: [][]) => calls as never);
+  expect((await runTask(task)).outcome.kind).toBe('failure');
 });
 
 test.each<[object, string]>([
