@@ -1,7 +1,7 @@
 /**
  * Recognizes the requests of HTTP clients, which have credentials and a body, and so belong in no result and no log.
  * A request is recognized by its functions, which plain data never has. The responses of got and needle are circular
- * streams, which cannot be encoded, and those of fetch and ky have no properties.
+ * streams, which cannot be encoded, and those of fetch and ky have only getters, of which `ok` and `status` are kept.
  */
 import { isObjectNotArray } from './objects.ts';
 
@@ -33,6 +33,7 @@ export function ownData<Value extends object>(value: Value): Value {
 export function withoutRequest(value: object, json: unknown): unknown {
   try {
     if (!isObjectNotArray(json)) return json;
+    if (isFetchResponse(json)) return { ...(json as object), ok: json.ok, status: json.status };
     // The requests and responses of superagent are streams.
     const isStream = json !== value && typeof Reflect.get(value, 'pipe') === 'function';
     if (!isStream && !isAxiosResponse(json)) return json;
@@ -47,6 +48,11 @@ export function withoutRequest(value: object, json: unknown): unknown {
   } catch {
     return json; // a getter threw
   }
+}
+
+/** Checks the tag, because reading the global `Response` would load undici. */
+export function isFetchResponse(value: object): value is Response {
+  return Reflect.get(value, Symbol.toStringTag) === 'Response';
 }
 
 /** Returns true for a response of axios or Google's gaxios, with any adapter, and for the JSON of their errors. */

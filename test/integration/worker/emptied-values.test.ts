@@ -31,10 +31,10 @@ test.each(['async', 'threads', 'prefork'])(
     );
     await worker.stop();
     expect(warningsIn(worker.output())).toEqual([
-      'returns: an object of type Response in its result',
-      'job: an object of type Response in its result',
-      'part: an object of type Response in its result',
-      'ignored: an object of type Response in its result',
+      'returns: an object of type Blob in its result',
+      'job: an object of type Blob in its result',
+      'part: an object of type Blob in its result',
+      'ignored: an object of type Blob in its result',
     ]);
   },
 );
@@ -48,6 +48,6 @@ test.each([false, true])('a call with such an argument is refused (eager: %s)', 
 });
 
 test('runTask has the warning about a result in its logs', async () => {
-  const task = new Celeriac('shop').task('tested', () => new Response('paid'));
-  expect(JSON.stringify((await runTask(task)).logs)).toContain('Task tested: an object of type Response in its result');
+  const task = new Celeriac('shop').task('tested', () => new Blob(['paid']));
+  expect(JSON.stringify((await runTask(task)).logs)).toContain('Task tested: an object of type Blob in its result');
 });

@@ -21,9 +21,9 @@ test.each(['json', 'msgpack', 'yaml', 'pickle'])('%s reports each class that it 
   const task = taskNamed(`nested.${format}`);
   const value = { reply: new Response('paid'), more: [new Map([['file', new Blob(['text'])]]), new Price()] };
   const encoded = warnIfEmptied(task, 'its result', () => encodePayload(value, format));
-  expect(encoded).toEqual(encodePayload({ reply: {}, more: [{ file: {} }, {}] }, format));
+  expect(encoded).toEqual(encodePayload({ reply: { ok: true, status: 200 }, more: [{ file: {} }, {}] }, format));
   expect(task.lines.toSorted()).toEqual(
-    ['Blob', 'Price', 'Response'].map((name): unknown =>
+    ['Blob', 'Price'].map((name): unknown =>
       expect.stringContaining(`Task nested.${format}: an object of type ${name} in its result is serialized as {}`),
     ),
   );

@@ -1,5 +1,7 @@
 /** What a later run gets of a step's error or result, and what is never stored. */
 import { describe, expect, test } from '@jest/globals';
+import { STANDARD_KEYS } from '../../../../../../src/features/jobs/store/format/keys.ts';
+import { Progress } from '../../../../../../src/features/jobs/store/journal/call-progress.ts';
 import { EventEmitter } from 'node:events';
 import { Readable, Stream } from 'node:stream';
 import pg from 'pg';
@@ -203,7 +205,30 @@ describe('the result of a step', () => {
   });
 });
 
+test("a Response in a step's result keeps its ok and status, also in a replay", async () => {
+  const run = newJob();
+  const reply = () => ({ reply: new Response('busy', { status: 503, headers: { 'set-cookie': 'id=hunter2' } }) });
+  for (const work of [reply, fail])
+    expect(await run((task) => task.step('post', work))).toEqual({ reply: { ok: false, status: 503 } });
+  expect(run.warnings()).toEqual([]);
+});
+
 describe('the collected result of an item', () => {
+  test('fails the list if Redis has lost it, but is null after a run without collect', async () => {
+    const list = (bad: number, options: object) => (task: TaskContext) =>
+      task.processWithCheckpoints([1, 2, 3], (n) => (n === bad ? fail() : n), options);
+    const [lossy, mixed] = [newJob(), newJob()];
+    await expect(lossy(list(3, { collect: true }))).rejects.toThrow('refused');
+    await lossy(async (task) => {
+      const progress = new Progress({ id: 'id', keys: STANDARD_KEYS, values: () => task.values(), call: () => '' });
+      await progress.write('', { keepsCheckpoint: true, drop: ['1'] });
+    });
+    await expect(lossy(list(0, { collect: true }))).rejects.toThrow('Redis has lost the results of 1 finished');
+    await expect(mixed(list(2, {}))).rejects.toThrow('refused');
+    await expect(mixed(list(3, { collect: true }))).rejects.toThrow('refused');
+    expect(await mixed(list(0, { collect: true }))).toMatchObject({ results: [null, 2, 3] });
+  });
+
   test('is stored without its functions, with one warning', async () => {
     const run = newJob();
     const { results } = await run((task) =>
