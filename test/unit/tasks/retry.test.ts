@@ -74,7 +74,7 @@ describe('autoretryFor', () => {
       kind: 'retry',
       cause: { excType: 'Flaky', excArgs: ['x'] },
       message: "Retry in 180s: Flaky('x')",
-      plan: { retries: 1, countdownSeconds: 180, args: null, kwargs: null, options: {} },
+      plan: { retries: 1, countdownSeconds: 180, args: [], kwargs: {}, options: {} },
     });
   });
 

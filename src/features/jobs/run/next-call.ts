@@ -1,15 +1,15 @@
 /**
  * Ties a position to the arguments for which it was saved. If a retry, snooze or replacement for the next page
  * inherited this page's position, it would skip rows. But a retry that only passes a new token must keep its steps.
- * Only the handler knows which is meant, so a change of the arguments is refused without the option `checkpoint`.
+ * Only the handler knows which is meant, so other arguments are refused without the option `checkpoint`. A retry that
+ * names no arguments gets those of the position, whatever the handler has done to them.
  */
 import type { StoredProgress } from '../../../backend/progress.ts';
 import { IllegalStateError } from '../../../errors.ts';
-import { warnOnce } from '../../../log/warn-once.ts';
 import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
-import { partsOf, type TaskContext } from '../../../tasks/context/context.ts';
+import type { TaskContext } from '../../../tasks/context/context.ts';
 import { describe } from '../../../tasks/options/row.ts';
-import { isIgnore, isPause, isRetry, isSuspension, type RetryPlan } from '../../../tasks/outcome/predicates.ts';
+import { isRetry, isSuspension, type RetryPlan } from '../../../tasks/outcome/predicates.ts';
 import { withoutAutoretry } from '../../../tasks/retry.ts';
 import { checkpointOfRun, isEmptyCheckpoint } from '../store/format/checkpoint-format.ts';
 import { LOOP_PREFIX, NOTE_PREFIXES, RESULT_PREFIX, STEP_COUNT } from '../store/format/journal-fields.ts';
@@ -17,15 +17,12 @@ import type { Progress } from '../store/journal/call-progress.ts';
 import type { RunCheckpoint } from './run-checkpoint.ts';
 import type { RunStop } from './run-stop.ts';
 import { StartArguments } from './start-arguments.ts';
-import { asText } from '../../../protocol/values/as-text.ts';
 
 const RETRY_REFUSED =
-  "changes the arguments (also by a change in place, or by passing on a default that is no literal), but would inherit the saved position or steps, and so could skip work. Add the option checkpoint: 'keep' to go on from there, or checkpoint: 'clear' to start anew";
+  "the retry changes the arguments (also by a change in place, or by passing on a default that is no literal), but would inherit the saved position or steps, and so could skip work. Add the option checkpoint: 'keep' to go on from there, or checkpoint: 'clear' to start anew";
 const REPLACEMENT_REFUSED =
   "the replacement has another task or other arguments, but would inherit the saved position, and so could skip work. Call replace(signature, { checkpoint: 'keep' }) to go on from there, or with checkpoint: 'clear' to start anew";
 const STEPS_NOT_KEPT = "a replacement cannot keep steps. Use retry({ args, checkpoint: 'keep' })";
-const RESTORED =
-  'it has changed its arguments, but an automatic retry gets those that its position or steps belong to. To pass on a change, call task.retry() with the option checkpoint';
 
 /** The fields of a finished step, a loop and an open wait. */
 const WORK_PREFIXES = [RESULT_PREFIX, LOOP_PREFIX, NOTE_PREFIXES.wait];
@@ -57,16 +54,18 @@ export class NextCall {
   async prepareRetry(error: unknown): Promise<void> {
     const { checkpoint, stop } = this.#ports;
     if (isRetry(error)) checkChoice(error.plan.checkpoint);
-    if (!this.#mayHaveProgress || isSuspension(error) || isPause(error) || isIgnore(error)) return;
-    if (!isRetry(error)) return partsOf(this.#task).task.options.autoretryFor?.length ? this.#restore() : undefined;
+    if (!this.#mayHaveProgress || !isRetry(error) || isSuspension(error)) return;
     const { plan, exc } = error;
     if (exc == null && plan.checkpoint === undefined) await checkpoint.beforeNewPass();
-    const isChanged = await this.#arguments.differFromRetry(plan);
+    // The comparison fails if the handler has put a cycle into its arguments.
+    const isChanged = await this.#arguments.differFromRetry(plan).catch(() => true);
+    const mayInherit = isChanged && plan.checkpoint === undefined;
+    if (mayInherit) await this.#dropShownProgress();
+    const inherits = mayInherit && (await this.#hasSavedWork());
+    if (inherits && (plan.args ?? plan.kwargs) === null) return this.#arguments.restore();
     if (isChanged) stop.throwIfGoneOn();
-    if (plan.checkpoint === 'clear') return checkpoint.clear();
-    if (!isChanged || plan.checkpoint === 'keep') return;
-    await this.#dropShownProgress();
-    if (await this.#hasSavedWork()) throw refusal(`the ${plan.snooze ? 'snooze' : 'retry'} ${RETRY_REFUSED}`);
+    if (inherits) throw refusal(RETRY_REFUSED);
+    if (plan.checkpoint === 'clear') await checkpoint.clear();
   }
 
   /**
@@ -92,17 +91,6 @@ export class NextCall {
 
   get #mayHaveProgress(): boolean {
     return this.#ports.progress.isUsed || this.#ports.checkpoint.mayBeInherited;
-  }
-
-  /**
-   * Undoes the handler's changes to its arguments before an automatic retry. That has no option `checkpoint` to say
-   * whether the position still applies, so it gets the arguments for which the position was saved.
-   */
-  async #restore(): Promise<void> {
-    if (!(await this.#arguments.differFromRetry()) || !(await this.#hasSavedWork())) return;
-    const { args, kwargs } = asText(await this.#arguments.read());
-    Object.assign(this.#task.request, { args, kwargs });
-    warnOnce(this.#task, RESTORED);
   }
 
   /**

@@ -1,43 +1,30 @@
-/**
- * The arguments with which a run has started. They cannot be taken from its request later, because the handler may have
- * changed that.
- */
+/** Compares the arguments of a retry or replacement with those with which the run has started. */
 import { isDeepStrictEqual } from 'node:util';
-import { argumentsWithoutJob, RESUMES_HEADER } from '../../../protocol/job-message.ts';
-import { restoreOmitted } from '../../../protocol/omitted.ts';
+import { argumentsWithoutJob } from '../../../protocol/job-message.ts';
 import { dumps, loads } from '../../../protocol/serializers/json.ts';
 import { asText } from '../../../protocol/values/as-text.ts';
 import { refuseEmptied } from '../../../protocol/values/encodable.ts';
 import { orderedNames, type Parameter } from '../../../tasks/arguments/parameters.ts';
 import { boundName } from '../../../tasks/arguments/spelling.ts';
 import { partsOf, type TaskContext } from '../../../tasks/context/context.ts';
+import { SentArguments } from '../../../tasks/context/sent-arguments.ts';
 import type { RetryPlan } from '../../../tasks/outcome/predicates.ts';
 import { nextArguments, type Arguments } from '../../../tasks/retry.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { withSortedKeys } from '../../../util/values/sorted-keys.ts';
-import { digestOf, readCall, type CallConfig } from '../store/format/call.ts';
+import { digestOf } from '../store/format/call.ts';
 import { isCallOf } from './replacement.ts';
 
-export class StartArguments {
+export class StartArguments extends SentArguments {
   readonly #task: TaskContext;
-  readonly #copy: Arguments | undefined;
 
   constructor(task: TaskContext) {
+    super(task);
     this.#task = task;
-    // The arguments are normally read from the message, if they are ever needed. The message of a resume may leave some
-    // out, which the worker has filled in, so they are copied now.
-    if (partsOf(task).raw === undefined || RESUMES_HEADER in task.request.headers) this.#copy = copyOf(task.request);
   }
 
-  async read(): Promise<Arguments> {
-    if (this.#copy !== undefined) return this.#copy;
-    const { config } = this.#task.app as { config: CallConfig };
-    const { args, kwargs, headers } = await readCall(config, partsOf(this.#task).raw as string);
-    return { args: restoreOmitted(args, headers), kwargs };
-  }
-
-  async differFromRetry(plan: Pick<RetryPlan, 'args' | 'kwargs'> = { args: null, kwargs: null }): Promise<boolean> {
+  async differFromRetry(plan: Pick<RetryPlan, 'args' | 'kwargs'>): Promise<boolean> {
     return this.#differFrom(nextArguments(plan, this.#task.request, this.#parameters));
   }
 

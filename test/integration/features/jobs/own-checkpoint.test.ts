@@ -277,16 +277,7 @@ describe('other arguments', () => {
     ['a retry after a step', [[step, retryWith({ kwargs: { table: args[0] } })]]],
     ['a retry after a list', [[list, retryWith({ args })]]],
     ['a retry that does not throw', [[step, retryWith({ args, throw: false })]]],
-    ['a retry after a change in place', [[step, change, retry]]],
-    [
-      'a retry after a change in place in a resumed job',
-      [
-        [save(position), pause],
-        [load, change, retry],
-      ],
-    ],
     ['a retry after the save of an earlier run', [[save(position), retry], [retryWith({ args })]]],
-    ['a snooze after a change in place', [[step, change, snooze()]]],
     ['a replacement after a save', [[save(position), replace()]]],
   ])('fail the job in %s', async (_name, runs) => {
     await expect(play(runs)).rejects.toThrow(/checkpoint: 'keep'.*checkpoint: 'clear'/u);
@@ -386,10 +377,35 @@ describe('other arguments', () => {
     expect(await play([[step, change, sleep], [table]])).toEqual({ name: 'a' });
   });
 
-  test('do not reach an automatic retry, which warns', async () => {
-    const options = { autoretryFor: [Error], defaultRetryDelay: 0 };
-    expect(await play([[step, change, fail], [table]], options)).toEqual({ name: 'a' });
-    expect(shop.warnings()).toEqual([expect.stringContaining('it has changed its arguments')]);
+  test.each<[string, Action[][]]>([
+    ['an automatic retry', [[change, fail]]],
+    ['an automatic retry after a step', [[step, change, fail]]],
+    ['a retry after a step', [[step, change, retry]]],
+    ['a snooze after a save', [[save(position), change, snooze()]]],
+    [
+      'a retry in a resumed job',
+      [
+        [save(position), pause],
+        [load, change, retry],
+      ],
+    ],
+    [
+      'an automatic retry in a resumed job',
+      [
+        [save(position), pause],
+        [change, fail],
+      ],
+    ],
+  ])('do not come from a change in place before %s', async (_name, runs) => {
+    expect(await play([...runs, [table]], { autoretryFor: [Error], defaultRetryDelay: 0 })).toEqual({ name: 'a' });
+    expect(shop.warnings()).toEqual([]);
+  });
+
+  test.each([
+    ['retry', retry],
+    ['snooze', snooze()],
+  ])('come from a change in place before a %s that keeps nothing', async (_name, next) => {
+    expect(await play([[change, next], [table]], { autoretryFor: [Error] })).toEqual(args[0]);
   });
 
   test('are those with which a failed job resumes', async () => {
