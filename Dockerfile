@@ -2,7 +2,7 @@
 # --build-arg NODE_VERSION=... for another Node.js, 26 or later.
 ARG NODE_VERSION=26
 
-FROM node:${NODE_VERSION}-bookworm-slim AS build
+FROM node:${NODE_VERSION}-trixie-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
@@ -16,7 +16,7 @@ RUN npm run build \
   && npm prune --omit=dev --ignore-scripts \
   && find node_modules \( -name '*.map' -o -name '*.d.ts' -o -name '*.d.[cm]ts' \) -delete
 
-FROM node:${NODE_VERSION}-bookworm-slim
+FROM node:${NODE_VERSION}-trixie-slim
 ENV NODE_ENV=production
 # Without this limit, the C library keeps freed memory for each thread.
 ENV MALLOC_ARENA_MAX=2

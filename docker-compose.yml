@@ -24,7 +24,7 @@ x-logging: &logging
 
 services:
   redis:
-    image: redis:7-alpine
+    image: redis:8-alpine
     # noeviction: a full broker must reject new writes instead of evicting messages.
     command:
       - redis-server

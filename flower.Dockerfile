@@ -1,5 +1,5 @@
 # The Python side: Flower, and the programs in scripts/python, with the versions that the tests use.
-FROM python:3.15-slim-bookworm
+FROM python:3.15-slim-trixie
 WORKDIR /app
 COPY scripts/python/requirements.txt scripts/python/requirements.txt
 RUN pip install --no-cache-dir --no-deps -r scripts/python/requirements.txt

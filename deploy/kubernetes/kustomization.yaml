@@ -29,4 +29,4 @@ images:
     newName: registry.example.com/celeriac-flower
     newTag: '1'
   - name: redis
-    newTag: 7-alpine
+    newTag: 8-alpine

@@ -1,6 +1,6 @@
 # The built checkout with this example's packages, for compose.yaml. The context is the root of the checkout.
 # A project of your own starts from the much smaller image in docs/run/deploying.md.
-FROM node:26-bookworm-slim
+FROM node:26-trixie-slim
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts

@@ -57,7 +57,7 @@ services:
   # Only the other services reach it: it publishes no port.
   redis:
     <<: *service
-    image: redis:7-alpine
+    image: redis:8-alpine
     command: redis-server --appendonly yes --maxmemory-policy noeviction
     environment: {}
     healthcheck:

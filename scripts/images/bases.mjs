@@ -8,7 +8,7 @@ import { programFromConda } from '../bootstrap/conda.mjs';
 import { run } from '../bootstrap/run.mjs';
 
 const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
-const DEBIAN = 'localhost/debian:bookworm-slim';
+const DEBIAN = 'localhost/debian:trixie-slim';
 
 /**
  * @param {string} dockerfile its text
@@ -51,7 +51,7 @@ async function makeDebian(home, log) {
   const root = mkdtempSync(join(home, 'debian-'));
   try {
     const stillDoing = { topic: 'images', text: 'still installing Debian', log };
-    await run('debootstrap', ['--variant=minbase', 'bookworm', root], { limitMs: 1_200_000, stillDoing });
+    await run('debootstrap', ['--variant=minbase', 'trixie', root], { limitMs: 1_200_000, stillDoing });
     for (const folder of ['var/cache/apt', 'var/lib/apt/lists']) {
       for (const entry of readdirSync(join(root, folder))) rmSync(join(root, folder, entry), { recursive: true });
     }
@@ -92,7 +92,7 @@ async function begin(base, packages = []) {
 }
 
 /**
- * @param {string} base `node:26-bookworm-slim`
+ * @param {string} base `node:26-trixie-slim`
  * @param {string} home
  */
 async function makeNode(base, home) {
@@ -120,8 +120,8 @@ async function makeNode(base, home) {
 }
 
 /**
- * Debian 12 has only Python 3.11, so this takes the version of the tag from conda-forge.
- * @param {string} base `python:3.15-slim-bookworm`
+ * Debian 13 has only Python 3.13, so this takes the version of the tag from conda-forge.
+ * @param {string} base `python:3.15-slim-trixie`
  * @param {import('../bootstrap/log.mjs').Log} log
  */
 async function makePython(base, log) {

@@ -4,7 +4,7 @@
  */
 import { checkServer } from './redis-facts.mjs';
 
-const IMAGE = 'redis:7.4-alpine';
+const IMAGE = 'redis:8-alpine';
 
 /** @returns {Promise<import('./redis-process.mjs').OwnServer>} */
 export async function startInDocker() {

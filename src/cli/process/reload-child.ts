@@ -57,7 +57,7 @@ export async function waitForLocalRedis(config: Config): Promise<void> {
   const docker =
     port === REDIS_PORT && COMPOSE_FILES.some((file) => existsSync(file))
       ? 'docker compose up -d redis'
-      : `docker run -d -p 127.0.0.1:${port}:${REDIS_PORT} redis:7`;
+      : `docker run -d -p 127.0.0.1:${port}:${REDIS_PORT} redis:8`;
   const native = port === REDIS_PORT ? 'redis-server' : `redis-server --port ${port}`;
   warn(`Waiting for Redis on port ${port}. Start it in another terminal with "${docker}" or "${native}".`);
   while (await isRefused(host, port)) await pause(POLL_INTERVAL_MS);
