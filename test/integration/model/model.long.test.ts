@@ -8,9 +8,10 @@
  * from that one, and a failure reports the seed that reproduces it. CELERIAC_TEST_MODEL_SHRINK_SECONDS limits the time
  * for shrinking, which is faster with a lower CELERIAC_TEST_MODEL_PATIENCE_SECONDS.
  */
-import { beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { startServer } from '../../support/redis.ts';
 import { isReleaseRun } from '../../support/release-run.ts';
+import { together } from '../../support/together.ts';
 import { play, type Failure } from './play.ts';
 import { shrink } from './shrink.ts';
 import { scenarioOf, type Scenario } from './steps.ts';
@@ -27,26 +28,27 @@ const SEEDS =
 const TIMEOUT_MS = Number(process.env['CELERIAC_TEST_MODEL_PATIENCE_SECONDS'] ?? 30) * 1000;
 const SHRINK_MS = Number(process.env['CELERIAC_TEST_MODEL_SHRINK_SECONDS'] ?? 300) * 1000;
 
-let url: string;
+/** A scenario mostly waits for leases, so five run side by side. A release and a soak have more, and play one at a time. */
+const scenarioTest: Pick<typeof test.concurrent, 'each'> =
+  firstSeed === undefined && !isReleaseRun ? test.concurrent : test;
 
-// An outage freezes the whole server, so it cannot be a shared one.
-beforeAll(async () => {
-  url = `${(await startServer()).url}/1`;
-});
+/** An outage freezes the whole server, so each scenario has its own. */
+const newDatabase = async (): Promise<string> => `${(await startServer()).url}/1`;
 
-test.each(SEEDS)(
+scenarioTest.each(SEEDS)(
   'real workers behave as the model predicts in the random scenario of seed %d',
-  async (seed) => {
+  together(async (seed: number) => {
+    const url = await newDatabase();
     const failure = await play(url, await scenarioOf(seed), TIMEOUT_MS);
-    if (failure !== null) throw new Error(await explain(failure, seed));
+    if (failure !== null) throw new Error(await explain(url, failure, seed));
     expect(failure).toBeNull();
-  },
+  }),
   SHRINK_MS + 600_000,
 );
 
-test.each([false, true])(
+scenarioTest.each([false, true])(
   'real workers behave as the model predicts when Redis loses the ends of calls with a key and a permit (acksLate: %s)',
-  async (acksLate) => {
+  together(async (acksLate: boolean) => {
     const { setup, steps } = await scenarioOf(8);
     const kind = { hasRate: false, rateLimit: 'none', until: 'done', isJob: false, acksLate } as const;
     const send = { ...steps[0], do: 'send', number: 0, key: 'a', timing: 'now', flag: false, incident: undefined };
@@ -55,12 +57,12 @@ test.each([false, true])(
       setup: { ...setup, kinds: [{ ...kind, limit: 'ordered', unique: 'skip' }], slots: 50, isFair: false },
       steps: [send, { ...send, key: 'b' }, lose, send, { ...send, key: 'b' }, lose, send],
     } as Scenario;
-    expect((await play(url, scenario, TIMEOUT_MS))?.report).toBeUndefined();
-  },
+    expect((await play(await newDatabase(), scenario, TIMEOUT_MS))?.report).toBeUndefined();
+  }),
   600_000,
 );
 
-async function explain(first: Failure, seed: number): Promise<string> {
+async function explain(url: string, first: Failure, seed: number): Promise<string> {
   const deadline = Date.now() + SHRINK_MS;
   let smallest = first;
   const retry = async (candidate: Scenario): Promise<Scenario | null> => {
