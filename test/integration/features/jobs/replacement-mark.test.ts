@@ -22,6 +22,8 @@ type Handler = (task: TaskContext) => Promise<unknown>;
 
 const server = useRedis();
 const ID = 'order-42';
+/** A worker that is cut off during a blocking pop stops only once that has timed out. With no room, it has none. */
+const ONE_SLOT = { concurrency: 1, prefetchMultiplier: 1 };
 let url: string;
 let client: Celeriac;
 let manager: JobManager;
@@ -41,7 +43,7 @@ beforeEach(() => {
 });
 
 /** The job `order` pays in a step, and then runs `handler`. */
-async function start(handler: Handler, options = {}, settings = {}) {
+async function start(handler: Handler, options = {}, settings = {}, slots = {}) {
   const urls = { brokerUrl: url, resultBackend: url };
   const app = autoClose(new Celeriac('shop', { ...urls, celeriacRecoveryInterval: 0.1, ...settings }));
   app.configure({ logger: keepingLogger(log) });
@@ -51,7 +53,7 @@ async function start(handler: Handler, options = {}, settings = {}) {
     return handler(task);
   });
   app.task('note', (what: string) => (did.push(what), what));
-  const worker = testWorker(app, { nodename: `${randomUUID()}@h` });
+  const worker = testWorker(app, { nodename: `${randomUUID()}@h`, ...slots });
   await worker.start();
   return worker;
 }
@@ -65,7 +67,7 @@ async function dieAfterReplacing(replacement: () => Signature, options = {}, cal
       proxy.refuse(true);
       sent.resolve(undefined);
     });
-  await start(dies, options, { brokerUrl: proxy.url, resultBackend: proxy.url });
+  await start(dies, options, { brokerUrl: proxy.url, resultBackend: proxy.url }, ONE_SLOT);
   onCleanup(() => proxy.refuse(false));
   await send(call);
   await sent.promise;
@@ -247,7 +249,6 @@ describe('the mark suppresses no', () => {
   test("worker's replacement of a broadcast", async () => {
     const settings = { taskQueues: ['celery', new Broadcast('everybody')] };
     const [first, second] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()];
-    onCleanup(() => second.resolve(undefined));
     // The first worker has not acknowledged its message when the second one sends.
     await start(
       (task) => task.replace(later('one')).finally(() => (first.resolve(undefined), second.promise)),
@@ -255,6 +256,7 @@ describe('the mark suppresses no', () => {
       settings,
     );
     await start((task) => first.promise.then(() => task.replace(later('two'))), {}, settings);
+    onCleanup(() => second.resolve(undefined));
     const sender = autoClose(new Celeriac('sender', { brokerUrl: url, ...settings }));
     await sender.sendTask('order', { queue: 'everybody' });
     await until('both replacements', async () => (await client.broker.command('LLEN', 'later')) === 2);
