@@ -1,11 +1,13 @@
 /**
  * Tells a caller that the result it waits for is ignored.
- * Differs from Celery, whose `get()` returns None at once for the result object of such a call. Here it waits, because
- * an outcome can still be stored: an error with `storeErrorsEvenIfIgnored`, or the result of a replacement.
+ * Differs from Celery, whose `get()` returns None at once for the result object of such a call. Here it throws, unless
+ * it has a timeout or signal. An outcome can still be stored: an error with `storeErrorsEvenIfIgnored`, or the result of a replacement.
  */
 import type { Config } from '../config/config.ts';
+import { IllegalStateError } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import type { IgnoredResultsPort, ResultOrigin } from '../results/result-base.ts';
+import { withoutAutoretry } from '../tasks/retry.ts';
 
 interface App {
   readonly config: Config;
@@ -37,9 +39,11 @@ export class IgnoredResults implements IgnoredResultsPort {
   }
 
   onEndlessWait(origin: ResultOrigin): void {
-    if (this.#warned.has(origin.task) || this.#warned.size >= MAX_WARNED) return;
     const reason = this.reasonFor(origin);
     if (reason === undefined) return;
+    if (origin.ignoreResult ?? this.#optionOf(origin.task))
+      throw withoutAutoretry(new IllegalStateError(`get() would never end: ${reason}`));
+    if (this.#warned.has(origin.task) || this.#warned.size >= MAX_WARNED) return;
     this.#warned.add(origin.task);
     this.#app.logger.warn(`A wait without a timeout may never end: ${reason}`);
   }

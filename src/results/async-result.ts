@@ -4,8 +4,10 @@
  */
 import type { ResultTuple, TaskMeta } from '../protocol/result-meta.ts';
 import { FAILURE, PROPAGATE_STATES, READY_STATES, SUCCESS } from '../protocol/states.ts';
-import { TimeoutError } from '../errors.ts';
-import { findCurrentTask, reportWait } from '../tasks/context/context.ts';
+import { IllegalStateError, TimeoutError } from '../errors.ts';
+import { findCurrentTask, reportWait, slotOwnerOf } from '../tasks/context/context.ts';
+import { isLate } from '../tasks/context/write-guard.ts';
+import { withoutAutoretry } from '../tasks/retry.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { setTimeout } from '../util/async/timers.ts';
 import { unlessParentFails } from './parent-failures.ts';
@@ -13,6 +15,7 @@ import { dependencies } from './dependencies.ts';
 import { lineageOf } from './lineage.ts';
 import {
   checkGetOptions,
+  isUnbounded,
   type GetOptions,
   type ResultBase,
   type ResultOrigin,
@@ -60,18 +63,18 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
   }
 
   /**
-   * Waits for the task and returns its result. If the result is ignored, it waits until the timeout, unlike Celery.
-   * Inside a task it keeps the worker's slot, so use `task.call` there.
+   * Waits for the task and returns its result. Inside a task it keeps the worker's slot, so use `task.call` there.
    *
    * @throws TaskError, or the class registered for it, if the task or one before it failed; TaskRevokedError if it was revoked;
-   * TimeoutError; BackendError without a result backend.
+   * TimeoutError; BackendError without a result backend. Without a timeout or signal, IllegalStateError if the call ignores
+   * its result, or if the running task has sent it.
    */
   async get(options: GetOptions = {}): Promise<Result> {
     checkGetOptions(options);
     const { propagate = true, signal, onUpdate, followParents = true } = options;
     const timeout = options.timeout ?? Infinity;
     const backend = await this.#ports.backend();
-    if (timeout === Infinity && this.#origin !== null) this.#ports.ignored?.onEndlessWait(this.#origin);
+    if (isUnbounded(options)) this.refuseEndlessWait();
     const own = async (until: AbortSignal | undefined): Promise<Result> => {
       const waiting = backend.wait(this.id, {
         // Pass Infinity instead of no timeout, so that `wait` starts a timer. The backend's idle connection does not
@@ -80,7 +83,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
         ...(until === undefined ? {} : { signal: until }),
         ...(onUpdate === undefined ? {} : { onUpdate: (meta) => onUpdate(received(meta)) }),
       });
-      reportWait(waiting, findCurrentTask());
+      reportWait(waiting);
       const meta = await this.#withTimeoutReason(this.#withLongWaitCheck(waiting, timeout), timeout);
       const value = valueOf(meta, this.#ports.errors);
       if (propagate && PROPAGATE_STATES.has(meta.status)) throw value;
@@ -89,6 +92,17 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     if (!propagate || !followParents || this.parent === null) return own(signal);
     const errorOf = (meta: TaskMeta): unknown => valueOf(meta, this.#ports.errors);
     return unlessParentFails(this, { backend, signal, own, errorOf });
+  }
+
+  /** Differs from Celery, whose `assert_will_not_block` (result.py, 5.6.3) refuses every wait inside a task. @internal */
+  refuseEndlessWait(isParent = false): void {
+    if (!isParent && this.#origin !== null) this.#ports.ignored?.onEndlessWait(this.#origin);
+    const run = slotOwnerOf(findCurrentTask());
+    if (run === undefined || isLate(run)) return;
+    if (!this.#firstSent().some((sent) => #origin in sent && sent.#origin?.sender === run)) return;
+    const reason = `task "${run.name}" would keep its slot while get() waits for a call that it has sent, so a backlog would stop the worker`;
+    const fix = 'Use task.call(name, signature), which frees the slot, or a chain or chord';
+    throw withoutAutoretry(new IllegalStateError(`${reason}. ${fix}`));
   }
 
   /** Returns the result object that sending this task returned, by which the app knows the call. */

@@ -1,7 +1,7 @@
 /** The result of a group: the results of its tasks under one id. Counterpart: celery/result.py GroupResult, 5.6.3. */
 import type { ResultTuple } from '../protocol/result-meta.ts';
 import { unlessParentFails } from './parent-failures.ts';
-import { checkGetOptions, type GetOptions, type ResultBase, type ResultPorts } from './result-base.ts';
+import { checkGetOptions, isUnbounded, type GetOptions, type ResultBase, type ResultPorts } from './result-base.ts';
 import { ResultSet } from './result-set.ts';
 import { tupleOf } from './result-tuple.ts';
 import { valueOf } from './value.ts';
@@ -42,12 +42,19 @@ export class GroupResult<Results extends readonly unknown[] = readonly unknown[]
     const { propagate = true, followParents = true, signal } = options;
     const hasNoParentsToWatch = this.parent === null || this.results.length === 0;
     if (!propagate || !followParents || hasNoParentsToWatch) return this.join(options);
+    if (isUnbounded(options)) this.refuseEndlessWait();
     return unlessParentFails(this, {
       backend: await this.backend(),
       signal,
       own: (until) => this.join({ ...options, signal: until }),
       errorOf: (meta) => valueOf(meta, this.ports.errors),
     });
+  }
+
+  /** Only the start of its chain knows who has sent the group. @internal */
+  override refuseEndlessWait(isParent = false): void {
+    super.refuseEndlessWait(isParent);
+    this.parent?.refuseEndlessWait?.(true);
   }
 
   /** Returns the results of the members. */

@@ -47,6 +47,11 @@ export function checkGetOptions(options: unknown, method = 'get'): void {
   }
 }
 
+/** Returns true if only the result can end a wait with these options. */
+export function isUnbounded({ timeout, signal }: GetOptions): boolean {
+  return timeout == null && signal == null;
+}
+
 const GET_OPTIONS = ['timeout', 'propagate', 'signal', 'onUpdate', 'followParents', 'intermediate'];
 const UNITS: Readonly<Record<string, string>> = { timeout: ', in seconds' };
 
@@ -84,6 +89,12 @@ export interface ResultBase<Result = unknown> {
   memberTuples?(depth?: number): ResultTuple[];
   /** Returns the ids of all tasks that this result covers. */
   taskIds(): readonly string[];
+  /**
+   * @param isParent - true if the wait is for a later result, and so does not need this one to be stored
+   * @throws IllegalStateError if a wait without a timeout or signal might never end.
+   * @internal
+   */
+  refuseEndlessWait?(isParent?: boolean): void;
 }
 
 /** The call that a result belongs to. It is unknown for a result that was made from an id. */
@@ -92,6 +103,8 @@ export interface ResultOrigin {
   readonly task: string;
   /** The call's own `ignoreResult` option. */
   ignoreResult: boolean | undefined;
+  /** The worker's run that has sent the call, if any. */
+  readonly sender?: object | undefined;
   /** For a result that a canvas made in advance: the result object that sending the task returned. */
   sent?: ResultBase;
 }
@@ -99,7 +112,7 @@ export interface ResultOrigin {
 export interface IgnoredResultsPort {
   /** Explains that the call's result is not stored, or returns undefined if nothing suggests that. */
   reasonFor(origin: ResultOrigin): string | undefined;
-  /** Logs that reason once for each task, because a wait without a timeout has no error that could name it. */
+  /** Throws that reason if it is certain. Otherwise logs it once for each task, because the wait has no error that could name it. */
   onEndlessWait(origin: ResultOrigin): void;
 }
 

@@ -3,6 +3,7 @@ import type { Backend } from '../backend/backend.ts';
 import { FAILURE, READY_STATES, SUCCESS } from '../protocol/states.ts';
 import {
   checkGetOptions,
+  isUnbounded,
   type GetOptions,
   type ResultBase,
   type ResultPorts,
@@ -49,6 +50,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
   /** Waits for all members with one `get()` each, and returns their values in order. Throws at the first failure. */
   async join(options: GetOptions = {}): Promise<Results> {
     checkGetOptions(options);
+    if (isUnbounded(options)) this.refuseEndlessWait();
     const { signal, ...rest } = options;
     const waits = new Waits(signal);
     const wait = (result: ResultBase): Promise<unknown> => waits.add((until) => result.get({ ...rest, signal: until }));
@@ -63,6 +65,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
   /** Yields `[result, value]` pairs in the order in which the tasks finish. It omits members that are added meanwhile. */
   async *iterate(options: GetOptions = {}): AsyncGenerator<[ResultBase, unknown], void> {
     checkGetOptions(options, 'iterate');
+    if (isUnbounded(options)) this.refuseEndlessWait();
     const { signal, ...rest } = options;
     const waits = new Waits(signal);
     const finished: { readonly result: ResultBase; readonly value: Promise<unknown> }[] = [];
@@ -129,6 +132,11 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
   /** Returns the ids of all members' tasks, including those of nested groups. */
   taskIds(): readonly string[] {
     return this.results.flatMap((result) => result.taskIds());
+  }
+
+  /** The members cannot check this themselves, because the set waits for each with a signal. @internal */
+  refuseEndlessWait(isParent = false): void {
+    for (const result of this.results) result.refuseEndlessWait?.(isParent);
   }
 
   /** @internal */

@@ -1,12 +1,12 @@
-/** A caller that waits for a result which is not stored learns why. */
-import { expect, test } from '@jest/globals';
+/** A caller learns why its wait would not end: the result is not stored, or the wait keeps the slot that the call needs. */
+import { describe, expect, test } from '@jest/globals';
 import type { Settings } from '../../../src/config/config.ts';
 import { Celeriac, chain, chord, group, TimeoutError } from '../../../src/index.ts';
 import { AsyncResult } from '../../../src/results/async-result.ts';
 import type { ResultBase } from '../../../src/results/result-base.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
-import { until } from '../../support/until.ts';
+import { testWorker } from '../../support/worker.ts';
 
 const server = useRedis();
 let app: Celeriac;
@@ -71,15 +71,70 @@ test('a timeout error for an ignored result also says why the task has not start
   expect(await reasonOf(Promise.resolve(result), 1.6)).toBe(`it waits. Also, ${ignored('quiet')}`);
 });
 
-test('waiting for an ignored result without a timeout warns once per task name, and still returns a stored result', async () => {
+const canvases = (task: string) => [
+  s(task),
+  chain(s('plain'), s(task)),
+  group([s('plain'), s(task)]),
+  chain(s('plain'), group([s('plain'), s(task)])),
+  chord([s('plain'), s('plain')], s(task)),
+];
+
+test('a wait for an ignored result throws, unless it has a timeout or signal', async () => {
   open();
-  const results = await Promise.all(['quiet', 'quiet', 'plain', 'py.quiet'].map((task) => app.sendTask(task)));
+  for (const task of ['quiet', 'py.quiet'])
+    for (const call of canvases(task))
+      await expect((await call.applyAsync()).get()).rejects.toThrow(`get() would never end: ${ignored(task)}`);
+  await expect((await group([s('quiet')]).applyAsync()).iterate().next()).rejects.toThrow('would never end');
+  const result = await app.sendTask('quiet');
+  const value = result.get({ signal: new AbortController().signal });
+  await (await app.backend()).store({ taskId: result.id, state: 'SUCCESS', result: 7 });
+  expect(await value).toBe(7);
+});
+
+test('a wait for a result that is only probably ignored warns once per task name, and returns a stored result', async () => {
+  open({ taskIgnoreResult: true });
+  const results = await Promise.all(['other', 'other', 'py.stored'].map((task) => app.sendTask(task)));
   const values = Promise.all(results.map((result) => result.get()));
-  await until('both are logged', () => lines.length >= 2);
   const backend = await app.backend();
   for (const { id } of results) await backend.store({ taskId: id, state: 'SUCCESS', result: 7 });
-  expect(await values).toEqual([7, 7, 7, 7]);
-  expect(lines).toEqual(
-    ['quiet', 'py.quiet'].map((task) => `WARNING A wait without a timeout may never end: ${ignored(task)}`),
-  );
+  expect(await values).toEqual([7, 7, 7]);
+  expect(lines).toEqual([expect.stringMatching(/^WARNING A wait without a timeout may never end: .* other /u)]);
+});
+
+describe('inside a task', () => {
+  const run = async (handler: () => Promise<unknown>): Promise<unknown> => {
+    const task = app.task('parent', { autoretryFor: [Error] }, handler);
+    await testWorker(app, { concurrency: 3 }).start();
+    return (await task.delay()).get();
+  };
+
+  test('a wait for any call that the task has sent throws, also in a direct call, and is not retried', async () => {
+    open();
+    const inner = app.task('inner', async () => (await s('plain').applyAsync()).get());
+    const errors: unknown[] = [];
+    const outcome = run(async () => {
+      for (const call of canvases('plain')) errors.push(await (await call.applyAsync()).get().catch(String));
+      return inner.run();
+    });
+    await expect(outcome).rejects.toThrow(/task "parent" would keep its slot .* Use task\.call/u);
+    expect(errors).toEqual(canvases('plain').map(() => expect.stringContaining('Use task.call')));
+  });
+
+  test('a wait is allowed with a timeout or signal, for the call of another sender, and after the run', async () => {
+    open();
+    const other = await s('plain').applyAsync();
+    const ended = Promise.withResolvers<undefined>();
+    let late: Promise<unknown> | undefined;
+    const values = await run(async () => {
+      const own = await group([s('plain')]).applyAsync();
+      late = ended.promise.then(() => own.get());
+      return [
+        await own.get({ timeout: 60 }),
+        await own.get({ signal: new AbortController().signal }),
+        await other.get(),
+      ];
+    });
+    ended.resolve(undefined);
+    expect([values, await late]).toEqual([[[1], [1], 1], [1]]);
+  });
 });

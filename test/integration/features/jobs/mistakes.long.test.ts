@@ -38,7 +38,7 @@ const pause = async (id: string): Promise<void> => {
 };
 
 test.each(['async', 'prefork', 'threads'])(
-  'pool %s refuses a call that would wait for its own parent, signals the cancel of a paused job, and warns of get() in a task',
+  'pool %s refuses a call that would wait for its own parent, signals the cancel of a paused job, and refuses or warns of get() in a task',
   async (pool) => {
     const module = join(import.meta.dirname, '../../../fixtures/apps/traps.mjs');
     const worker = await startWorker({ broker: url }, { app: module, args: ['-P', pool, '-c', '1'] });
@@ -50,6 +50,7 @@ test.each(['async', 'prefork', 'threads'])(
     await manager.cancelJob(held);
     await until('the signal', async () => (await app.broker.command('LINDEX', 'revoked', 0)) === 'B2 revoked');
 
+    await expect((await app.sendTask('order', { args: [1] })).get({ timeout: 60 })).rejects.toThrow('Use task.call');
     await app.sendTask('quote', { args: [1] });
     const warnings = async (): Promise<string> => (await api.ask(keyOf('root'), 'GET', '/cluster/warnings')).text;
     await until('the log line', () =>
