@@ -40,6 +40,12 @@ export type AddPartReply = 'counted' | 'complete' | 'done';
 
 export type ChordEnd = 'sent' | 'failed' | 'released';
 
+/** A header task, without its outcome. */
+export type PartPlace = Pick<ChordPart, 'groupId' | 'groupIndex' | 'taskId'>;
+
+/** Makes a chord wait for a failed header task again, unless its next run has ended meanwhile. */
+export type Uncount = () => Promise<unknown>;
+
 export interface Chords {
   /**
    * True if the backend cannot count finished header tasks. The client that starts a chord then does not call `begin`,
@@ -75,6 +81,8 @@ export interface Chords {
    */
   hold(groupId: string, token: string): Promise<boolean>;
   end(groupId: string, token: string, how: ChordEnd): Promise<void>;
+  /** Call this before a failed header task is sent again. Returns null if it is known that no open chord has its failure. @internal */
+  reopen?(part: PartPlace): Promise<Uncount | null>;
   /** Returns the Redis keys that an unfinished chord needs, if they expire. @internal */
   keysOf?(groupId: string): string[];
 }

@@ -9,11 +9,19 @@ import { withoutScript } from '../../redis/base/errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { Chunker } from '../../util/async/chunker.ts';
 import { pause } from '../../util/async/sleep.ts';
-import type { ChordEnd, ChordPart, Chords, AddPartReply } from '../chords.ts';
+import type { ChordEnd, ChordPart, Chords, AddPartReply, PartPlace, Uncount } from '../chords.ts';
 import type { MetaCodec } from '../meta-codec.ts';
 import type { ResultKeys } from './keys.ts';
 import { type RetryContext, withRetries } from './retrying-reads.ts';
-import { ADD_PARTS, ADD_TO_CHORD_SIZE, BEGIN_CHORD, END_CHORD, RENEW_CHORD_LOCK, type PartToAdd } from './scripts.ts';
+import {
+  ADD_PARTS,
+  ADD_TO_CHORD_SIZE,
+  BEGIN_CHORD,
+  END_CHORD,
+  RENEW_CHORD_LOCK,
+  UNCOUNT_PART,
+  type PartToAdd,
+} from './scripts.ts';
 
 export interface RedisChordsOptions {
   readonly redis: RedisPort;
@@ -114,6 +122,22 @@ export class RedisChords implements Chords {
       }
       if (reply.length < CHUNK * stride) return [...parts.values()];
     }
+  }
+
+  async reopen(part: PartPlace): Promise<Uncount | null> {
+    const { redis, keys, codec, isOrdered } = this.#options;
+    const [key, score] = [keys.chordParts(part.groupId), part.groupIndex ?? '+inf'];
+    const members = await (isOrdered
+      ? redis.commandBuffers('ZRANGEBYSCORE', key, score, score)
+      : redis.commandBuffers('LRANGE', key, 0, -1));
+    for (const member of members as Buffer[]) {
+      const { taskId, state } = await codec.decodePart(member);
+      if (taskId !== part.taskId || state === SUCCESS) continue;
+      const run = (action: 'prepare' | 'commit'): Promise<boolean> =>
+        UNCOUNT_PART.run(redis, keys.chord(part.groupId), action, isOrdered, part, member);
+      return (await run('prepare')) ? () => run('commit') : null;
+    }
+    return null;
   }
 
   async size(groupId: string): Promise<number | null> {

@@ -3,7 +3,7 @@ import type { RedisArgument } from '../../redis/base/port.ts';
 import { defineChunkedScript } from '../../redis/scripting/chunked-script.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
-import type { ChordEnd } from '../chords.ts';
+import type { ChordEnd, PartPlace } from '../chords.ts';
 import type { EncodedPart } from '../meta-codec.ts';
 import type { ProgressAction, ProgressAddress, StoredProgress } from '../progress.ts';
 
@@ -158,6 +158,21 @@ export const ADD_PARTS = defineScript({
     return { keys: parts.flatMap(({ keys }) => keys), args };
   },
   reply: reply.list((value) => (typeof value === 'string' ? value : refusal(value))),
+});
+
+export const UNCOUNT_PART = defineScript({
+  file: 'backend/redis/lua/uncount-chord-part.lua',
+  call: (
+    keys: readonly string[],
+    action: 'prepare' | 'commit',
+    isOrdered: boolean,
+    part: PartPlace,
+    member: Buffer,
+  ) => ({
+    keys,
+    args: [action, isOrdered ? 1 : 0, part.taskId, part.groupIndex ?? '+inf', member],
+  }),
+  reply: reply.flag,
 });
 
 export const RENEW_CHORD_LOCK = defineScript({

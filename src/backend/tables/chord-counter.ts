@@ -7,7 +7,7 @@
  * treats `false` as no parent and never rewrites the tuples. These flags are deleted with the row.
  */
 import { BackendError } from '../../errors.ts';
-import type { ChordPart } from '../chords.ts';
+import type { PartPlace } from '../chords.ts';
 
 /** The first element of a task's result tuple. */
 type Head = [id: string, parent: unknown];
@@ -57,13 +57,19 @@ export class ChordCounter {
     return this.#occurrences.has(taskId);
   }
 
-  isCounted(part: ChordPart): boolean {
+  isCounted(part: PartPlace): boolean {
     return this.#occurrenceOf(part)?.head[1] === false;
   }
 
-  markCounted(part: ChordPart): void {
+  markCounted(part: PartPlace): void {
     const occurrence = this.#occurrenceOf(part);
     if (occurrence !== undefined) occurrence.head[1] = false;
+  }
+
+  uncount(part: PartPlace): void {
+    const occurrence = this.#occurrenceOf(part);
+    if (occurrence !== undefined) occurrence.head[1] = null;
+    this.count += 1;
   }
 
   /** Returns how many occurrences of these tasks in the header are not yet marked as counted. */
@@ -82,7 +88,7 @@ export class ChordCounter {
     return taskIds.flatMap((taskId) => this.#occurrences.get(taskId) ?? []);
   }
 
-  #occurrenceOf({ taskId, groupIndex }: ChordPart): Occurrence | undefined {
+  #occurrenceOf({ taskId, groupIndex }: PartPlace): Occurrence | undefined {
     const occurrences = this.#occurrences.get(taskId) ?? [];
     return (
       occurrences.find(({ index }) => index === groupIndex) ??

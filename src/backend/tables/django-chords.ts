@@ -14,7 +14,7 @@ import { PENDING, PROPAGATE_STATES, READY_STATES, SUCCESS } from '../../protocol
 import { loadsVerbatim } from '../../protocol/serializers/verbatim.ts';
 import { Chunker } from '../../util/async/chunker.ts';
 import { pause } from '../../util/async/sleep.ts';
-import type { ChordEnd, ChordPart, Chords, AddPartReply } from '../chords.ts';
+import type { ChordEnd, ChordPart, Chords, AddPartReply, PartPlace, Uncount } from '../chords.ts';
 import { checkedId } from '../ids.ts';
 import { pendingMeta } from '../meta-codec.ts';
 import type { CompletionLocks } from '../polled/completion-locks.ts';
@@ -89,6 +89,18 @@ export class DjangoChords implements Chords {
     const metas = await this.#options.results.fetchMany(taskIds, loadsVerbatim);
     const byId = new Map(taskIds.map((taskId, at) => [taskId, metas[at] as TaskMeta | Error]));
     return members.map((member) => partOf(groupId, member, byId)).filter(({ state }) => READY_STATES.has(state));
+  }
+
+  async reopen(part: PartPlace): Promise<Uncount> {
+    const { groupId, taskId } = part;
+    const { database } = this.#options;
+    return () =>
+      database.write(`chord ${groupId} not reopened`, async (query) => {
+        const counter = await findCounter(query, groupId, database.dialect.forUpdate);
+        if (counter?.isCounted(part) !== true || (await this.#unready(query, [taskId])).length === 0) return;
+        counter.uncount(part);
+        await saveCounter(query, groupId, counter);
+      });
   }
 
   async size(groupId: string): Promise<number | null> {
@@ -181,8 +193,7 @@ export class DjangoChords implements Chords {
         counter.count -= 1;
       }
     }
-    const { subTasks, count } = counter;
-    await query(sql`UPDATE ${COUNTERS} SET sub_tasks = ${subTasks}, ${COUNT} = ${count} WHERE group_id = ${groupId}`);
+    await saveCounter(query, groupId, counter);
     return last;
   }
 
@@ -197,6 +208,10 @@ export class DjangoChords implements Chords {
     const rows = await this.#options.results.tasks.find(query, taskIds, sql`task_id, status`);
     return taskIds.filter((taskId) => !READY_STATES.has(stringColumn(rows.get(taskId) ?? {}, 'status') ?? PENDING));
   }
+}
+
+async function saveCounter(query: Query, groupId: string, { subTasks, count }: ChordCounter): Promise<void> {
+  await query(sql`UPDATE ${COUNTERS} SET sub_tasks = ${subTasks}, ${COUNT} = ${count} WHERE group_id = ${groupId}`);
 }
 
 async function findCounter(query: Query, groupId: string, lock = sql``): Promise<ChordCounter | null> {

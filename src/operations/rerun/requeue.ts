@@ -14,7 +14,7 @@ import { SUCCESS } from '../../protocol/states.ts';
 import { isOutOfMemory } from '../../redis/base/classify-error.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
-import { bodyOf, followingTasks, type RerunPorts, type Searches } from './rerun-plan.ts';
+import { bodyOf, followingTasks, reopenChordsOf, type RerunPorts, type Searches } from './rerun-plan.ts';
 import { sendAsPending } from './rerun.ts';
 
 /** Returns null unless the task is a job whose work another job has taken over, so that its own message would repeat it. */
@@ -52,12 +52,15 @@ export async function requeueTask(
     const store = (await findJob(ports, taskId))?.store;
     // Another client may have sent this dead letter, and the job may have failed again since.
     if (store !== undefined && !(await hasDeadLetter(ports, letterId))) return false;
-    const following = followingTasks(ports, await bodyOf(ports, envelope)).map(({ id }) => id);
+    const body = await bodyOf(ports, envelope);
+    const following = followingTasks(ports, body).map(({ id }) => id);
     const results = await FailedResults.read(await ports.backend(), store ? following : [taskId, ...following]);
     const source = { kind: 'dead-letter', letterId, failedAtMs: failure?.failedAtMs } as const;
     const send = async (): Promise<RerunReply> =>
       store === undefined || (await reopen(store, taskId, letterId)) ? lock.send({ source, text, lists }) : 'dropped';
+    const uncount = await reopenChordsOf(ports, envelope, body);
     if ((await sendAsPending(results, send)) !== 'sent') return false;
+    await uncount?.();
     // If this write fails, a manager later sees that the dead letter is gone, and clears the field.
     await store?.setRecord(taskId, { deadLetter: '' }).catch(() => undefined);
     return true;

@@ -3,10 +3,12 @@
  * sources that has it: the hold of a dead worker, the record of its run, the failures that celeriac workers keep, the dead
  * letters, or a result stored with `result_extended`. Arguments are never reconstructed from a `repr`.
  */
+import type { Uncount } from '../../backend/chords.ts';
 import type { DeadLetterFinder } from '../../broker/admin/dead-letter-finder.ts';
 import type { DeadLetter } from '../../broker/admin/dead-letters.ts';
 import { newDeliveryTag } from '../../broker/base/delivery-tag.ts';
 import { priorityStep } from '../../broker/base/priorities.ts';
+import { reopenChords } from '../../canvas/follow-ups/reopen-chords.ts';
 import { unsentTasks, type UnsentTask } from '../../canvas/follow-ups/unsent-tasks.ts';
 import { InputError } from '../../errors.ts';
 import type { Failure, Failures } from '../../features/history/failures.ts';
@@ -19,7 +21,7 @@ import { CANVAS_AT } from '../../protocol/canvas-time.ts';
 import { SENT_AT } from '../../protocol/sent-at.ts';
 import { acceptSet } from '../../protocol/serializers/serializers.ts';
 import { FAILURE, PENDING, READY_STATES, RETRY, STARTED } from '../../protocol/states.ts';
-import { readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
+import { readHeaders, readTaskBody, type TaskBody } from '../../protocol/task-message.ts';
 import { readTaskPayload, verbatimArguments } from '../../protocol/forwarding.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -234,7 +236,7 @@ async function fromMessage(
     if (verbatim === null) notes.push(...encodingNotes(envelope.headers, changes));
     replaceArguments(ports.config, envelope, { ...body, ...verbatim }, changes);
   }
-  // A chord that the task is a part of is not in the chain, but in the `chord` option. It is not reset, because it
+  // A chord that the task is a part of is not in the chain, but in the `chord` option. Its body is not reset, because it
   // cannot complete once it has failed.
   const following = followingTasks(ports, body);
   const isChordPart = (body?.embed.chord ?? null) !== null || following.some(({ isPart }) => isPart);
@@ -243,7 +245,11 @@ async function fromMessage(
     source,
     notes: isChordPart ? [CHORD_NOTE, ...notes] : notes,
     following: following.map(({ id }) => id),
-    publish: (push) => push(rerunMessage(ports, envelope, queues, source)),
+    publish: async (push) => {
+      const uncount = await reopenChordsOf(ports, envelope, body);
+      await push(rerunMessage(ports, envelope, queues, source));
+      await uncount?.();
+    },
   };
 }
 
@@ -263,6 +269,18 @@ async function fromRecord(
     if (!(await recorded.discard())) refuse(taskId, 'a worker is storing its failure now. Try again');
   };
   return { ...plan, notes: [LOST_NOTE, ...plan.notes], endLostRun };
+}
+
+/** Returns what to call after the message has been sent again, so that its open chords wait for it. */
+export async function reopenChordsOf(
+  ports: Pick<RerunPorts, 'app' | 'backend'>,
+  envelope: Envelope,
+  body: TaskBody | null,
+): Promise<Uncount | null> {
+  if (body === null || (body.embed.chord ?? body.embed.chain) == null) return null;
+  const { id, group: groupId, groupIndex } = readHeaders(envelope);
+  const task = { id, groupId, groupIndex, ...body.embed };
+  return (await reopenChords(task, { app: ports.app, backend: await ports.backend() })).uncount;
 }
 
 export function followingTasks({ app }: Pick<RerunPorts, 'app'>, body: TaskBody | null): UnsentTask[] {

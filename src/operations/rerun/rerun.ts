@@ -8,6 +8,7 @@
  *   3 mark a rerun from a result as unsent        the same
  *   4 reset the results to PENDING                the kept message, or the flag, shows that it can still be rerun
  *   5 push, and delete the kept message or flag   it is sent; this is one script
+ *   6 make its open chords wait for it again      nothing is left to do. Before it, they can still fail
  */
 import { FailedResults } from '../../backend/failed-results.ts';
 import { RedisReplyError } from '../../errors.ts';

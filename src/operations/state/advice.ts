@@ -88,11 +88,15 @@ export function advice(facts: Facts): string | null {
 /** A task that has not been sent, with the task that holds it up. */
 export type HeldUp = Pick<Facts, 'waitsFor' | 'exception'> & { readonly blockedBy: Blocker };
 
-/** Returns null unless a chord has counted a failure, after which a resume or rerun of the blocker does not send its body. */
-function failedChordAdvice({ blockedBy: { taskId, state }, waitsFor, exception }: HeldUp, look: string): string | null {
+/** Returns null unless a chord has counted a failure. Once it has ended, a resume or rerun of the blocker does not send its body. */
+function failedChordAdvice(
+  { blockedBy: { taskId, state, isJob }, waitsFor, exception }: HeldUp,
+  look: string,
+): string | null {
   const part = failedPartOf(exception ?? '');
-  if (part === taskId || (state === FAILURE && waitsFor?.kind === 'chord'))
-    return 'The chord stays failed, whatever becomes of that part. Send the chord again';
+  if (part === taskId) return 'The chord stays failed, whatever becomes of that part. Send the chord again';
+  if (state === FAILURE && waitsFor?.kind === 'chord')
+    return `Send the chord again, or repeat that part before the others have ended: celeriac ${isJob ? 'jobs resume' : 'tasks rerun'} ${taskId}`;
   // The blocker may be inside the part, or may itself have thrown the error of another chord.
   return part === null ? null : look;
 }

@@ -151,6 +151,69 @@ test("rerunning a chord's failed header task completes that task's chain, but th
   expect([await outcome('second'), await app.asyncResult(id).state()]).toEqual(['x', 'FAILURE']);
 });
 
+/** Sends a chord whose part `first` fails, and whose last part waits in a queue that no worker consumes. */
+async function openChord(settings: Settings = {}, isChained = false) {
+  const made = await shop(settings);
+  const { app, charge, echo, worker, outcome } = made;
+  const first = charge.s('x').set({ taskId: 'first' });
+  const parts = [isChained ? chain(first, echo.s()) : first, echo.s('y').set({ queue: 'later', taskId: 'other' })];
+  const { id } = await chord(parts, echo.s().set({ queue: 'later' })).applyAsync();
+  expect(await outcome('first')).toBe('declined');
+  await worker.stop();
+  const consume = async (queue: string) => autoClose(await startTestWorker(app, { queues: [queue] }));
+  const finishOther = async (): Promise<void> => {
+    await consume('later');
+    await outcome('other');
+  };
+  return { ...made, id, consume, finishOther };
+}
+
+test.each<[string, Settings, boolean]>([
+  ['a kept failure', {}, false],
+  ['a dead letter', SOURCES['dead letter'], false],
+  ['the first task of a chain', {}, true],
+  ['a compressed result', { resultCompression: 'zlib' }, false],
+  ['unordered results', { resultBackendTransportOptions: { result_chord_ordered: false } }, false],
+])('an open chord waits for the rerun of its failed part: %s', async (_name, settings, isChained) => {
+  const { app, id, consume, finishOther, outcome } = await openChord(settings, isChained);
+  await app.history.rerun('first');
+  await finishOther();
+  await consume('celery');
+  expect(((await outcome(id)) as string[]).toSorted()).toEqual(['x', 'y']);
+});
+
+test.each(['refused', 'revoked', 'purged', 'made from a result'])(
+  'an open chord still fails if the rerun of its part is %s',
+  async (fate) => {
+    const { app, id, consume, finishOther, outcome } = await openChord(
+      fate === 'made from a result' ? SOURCES['extended result'] : {},
+    );
+    if (fate === 'refused') await app.broker.command('SET', 'celery', 'no list');
+    const isSent = await app.history.rerun('first').then(Boolean, () => false);
+    expect(isSent).toBe(fate !== 'refused');
+    if (fate === 'purged') await app.control.purge({ queues: ['celery'] });
+    await finishOther();
+    if (fate === 'revoked') await app.asyncResult('first').revoke();
+    if (fate === 'revoked') await consume('celery');
+    expect(await outcome(id)).toMatch(/Dependency first raised/u);
+  },
+);
+
+test('a chord keeps the failure of a rerun that has ended before its sender uncounts the part', async () => {
+  const { chords } = await (await shop()).app.backend();
+  const part = { groupId: 'group', groupIndex: 0, taskId: 'first', state: 'FAILURE', result: 'declined' };
+  await chords.setSize('group', 2);
+  await chords.add(part, 'a');
+  const uncount = await chords.reopen?.(part);
+  await chords.add(part, 'b');
+  await uncount?.();
+  expect([typeof uncount, await chords.add({ ...part, groupIndex: 1, taskId: 'other' }, 'c')]).toEqual([
+    'function',
+    'complete',
+  ]);
+  expect(await chords.reopen?.(part)).toBeNull();
+});
+
 test('a dry run of rerunAll reports warnings and refusals, and changes nothing', async () => {
   const { app, runs, fail } = await shop(SOURCES['extended result']);
   const id = await fail('order');

@@ -6,9 +6,11 @@ import { randomUUID } from 'node:crypto';
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { Celeriac, chord } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { startTestWorker } from '../../../src/testing/index.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { findPython, startPythonWorker, startWorker } from '../../support/processes.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
 import { seededRandom } from '../../support/random.ts';
 import { until } from '../../support/until.ts';
 
@@ -91,5 +93,22 @@ ifPython(`chords shared by Python and celeriac workers (seed ${seed})`, () => {
     expect(failed.toSorted((a, b) => a - b)).toEqual(all.filter((n) => n % FAILING === 0));
     // No chord size key remains. Completion markers, and Python's leftovers of failed chords, may.
     expect(await port.command('KEYS', 'celery-taskset-meta-*.s')).toEqual([]);
+  });
+
+  test('a Python worker completes a chord whose failed part was rerun', async () => {
+    const url = redis.freshDb();
+    const shop = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url }));
+    const failing = shop.task('tasks.echo', (_value: string): string => {
+      throw new Error('declined');
+    });
+    const parts = [failing.s('a').set({ taskId: 'first' }), failing.s('b').set({ queue: 'py' })];
+    const body = await chord(parts, shop.signature('tasks.echo')).applyAsync();
+    shop.configure({ logger: keepingLogger([]) });
+    const worker = autoClose(await startTestWorker(shop));
+    await expect(shop.asyncResult('first').get()).rejects.toThrow('declined');
+    await worker.stop();
+    await shop.history.rerun('first');
+    await startPythonWorker({ broker: url }, { args: ['-Q', 'py,celery', '-P', 'solo'] });
+    expect(await body.get({ timeout: 60, followParents: false })).toEqual(['a', 'b']);
   });
 });

@@ -102,6 +102,19 @@ print(ChordCounter.objects.get(group_id='${first.groupId}').count)`;
     expect(await site().python(count)).toBe(2);
   });
 
+  test("a chord's counter, which Python decrements, includes a part that runs again", async () => {
+    const backend = await site().app().backend();
+    const [first] = await endedParts(backend, 3);
+    await backend.chords.add(first, 'first');
+    const uncount = await backend.chords.reopen?.(first);
+    await backend.forget(first.taskId);
+    await uncount?.();
+    await uncount?.();
+    const count = `from django_celery_results.models import ChordCounter
+print(ChordCounter.objects.get(group_id='${first.groupId}').count)`;
+    expect(await site().python(count)).toBe(3);
+  });
+
   test('a chord fails immediately when its lost part is marked as failed', async () => {
     const app = site().app();
     const [backend, bodyId] = [await app.backend(), randomUUID()];
