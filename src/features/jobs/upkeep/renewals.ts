@@ -46,7 +46,7 @@ export class Renewals {
       open.length === 0 ? [] : await store.redis.pipeline(open.map((call) => ['TTL', store.keys.results(call)]));
     for (const call of [...failed, ...open.filter((_, i) => Number(ttls[i]) >= 0)]) {
       // A step takes the outcome of a failed child that an operator has resumed.
-      const latest = await latestJob(store, call, '');
+      const latest = await latestJob(store, call);
       if (latest.id !== call) this.#results.add(latest.id);
       if (latest.record !== null) this.#failedJobs.add(call).add(latest.id);
     }

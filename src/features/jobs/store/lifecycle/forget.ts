@@ -1,7 +1,7 @@
 /** Deletes the stored data of finished jobs immediately, instead of waiting for it to expire. */
 import type { Backend } from '../../../../backend/backend.ts';
 import { neededCalls } from '../access/children.ts';
-import { lastSuccessor } from '../resumes/current-job.ts';
+import { lastSuccessor, series } from '../resumes/current-job.ts';
 import { indexEntry } from '../access/job-index.ts';
 import { isCancelled } from '../format/meta.ts';
 import { oldestIds } from './pruning.ts';
@@ -96,20 +96,15 @@ async function neededChildren(store: JobStore): Promise<Set<string>> {
     const [next, flat] = page as [string, string[]];
     const calls = await Promise.all(flat.filter((_, i) => i % 2 === 0).map((id) => neededCalls(store, id)));
     const ids = calls.flatMap(({ open, failed }) => [...open, ...failed]);
-    for (let from = 0; from < ids.length; from += PAGE)
-      await addWithSuccessors(store, ids.slice(from, from + PAGE), needed);
+    for (let from = 0; from < ids.length; from += PAGE) {
+      // A step follows its failed child from one successor to the next, and so needs them all.
+      const children = await store.read(ids.slice(from, from + PAGE));
+      const jobs = await Promise.all(children.map((child) => series(store, child, 'successors and restarts')));
+      for (const { id } of jobs.flat()) needed.add(id);
+    }
     cursor = next;
   } while (cursor !== '0');
   return needed;
-}
-
-/** A step follows its failed child from one successor to the next, and so needs them all. */
-async function addWithSuccessors(store: JobStore, ids: readonly string[], needed: Set<string>): Promise<void> {
-  for (let next = ids; next.length > 0;) {
-    for (const id of next) needed.add(id);
-    const jobs = await store.read(next);
-    next = jobs.flatMap(({ record }) => record?.resumedAs ?? record?.restartedAs ?? []).filter((id) => !needed.has(id));
-  }
 }
 
 /** Returns true for a former id of a job that is unfinished, or has failed and can be resumed. */

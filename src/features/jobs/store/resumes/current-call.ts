@@ -9,9 +9,7 @@ import { NOTE_PREFIXES, OF_RUN, readFields } from '../format/journal-fields.ts';
 import type { JobMeta } from '../format/meta.ts';
 import { FIELD, nullIfCorrupt, readMessage, type MessageRecord } from '../format/record.ts';
 import type { JobStore } from '../access/store.ts';
-
-/** A longer series of resumes is assumed to be a cycle. */
-const MAX_RESUMES = 1000;
+import { series } from './current-job.ts';
 
 /** Returns null if no message is stored. @throws DecodeError if the message is corrupt */
 export async function currentCall(store: JobStore, id: string): Promise<MessageRecord | null> {
@@ -60,12 +58,9 @@ async function someOfSeries(
   field: string,
   test: (value: string | null, meta: JobMeta | null) => boolean,
 ): Promise<boolean> {
-  for (let [id, count] = [lastId, 0]; count < MAX_RESUMES; count += 1) {
-    const [[value = null], { meta, record }] = await Promise.all([fieldsOf(store, id, field), store.readOne(id)]);
+  for (const { id, meta } of await series(store, lastId, 'predecessors')) {
+    const [value = null] = await fieldsOf(store, id, field);
     if (test(value, meta)) return true;
-    const former = record?.resumes ?? meta?.resumed_from;
-    if (former == null) break;
-    id = former;
   }
   return false;
 }
