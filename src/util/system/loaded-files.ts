@@ -4,7 +4,6 @@
  * threads, and every copy of celeriac append to that file. Without the variable nothing is recorded.
  */
 import { appendFileSync, statSync } from 'node:fs';
-// A named import would keep the package from loading in a runtime that lacks `registerHooks`.
 import Module from 'node:module';
 import { fileURLToPath } from 'node:url';
 
@@ -62,7 +61,8 @@ function append(entry: JournalEntry): void {
 
 /** Starts recording every module that this thread imports or requires, except those of installed packages. */
 function recordModules(): void {
-  Module.registerHooks({
+  // Bun lacks this function.
+  (Module as Partial<typeof Module>).registerHooks?.({
     resolve(specifier, context, next) {
       const found = next(specifier, context);
       const { url } = found;

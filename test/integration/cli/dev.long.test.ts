@@ -162,6 +162,8 @@ test('--reload starts a broken app once its missing module is created, and dev e
 });
 
 test("dev reports a load error without the loader's stack, and exits with 0 after Ctrl+C", async () => {
+  symlinkSync(join(root, 'node_modules', 'tsx'), join(folder, 'node_modules', 'tsx'));
+  write('package.json', '{ "devDependencies": { "tsx": "*" } }');
   await celeriac('init');
   write('price.ts', 'export const price = ;');
   appendFileSync(join(folder, 'tasks.ts'), "import './price.ts';");
