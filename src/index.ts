@@ -90,7 +90,7 @@ export { loadPickle, type LoadPickleOptions } from './protocol/pickle/read.ts';
 export { dumpPickle } from './protocol/pickle/write.ts';
 export { Duration, TimeZone } from './protocol/values/durations-and-zones.ts';
 export { registerType } from './protocol/serializers/json-types.ts';
-export { registerSerializer, type SerializerOptions } from './protocol/serializers/own-serializers.ts';
+export { jsonCodec, registerSerializer, type SerializerOptions } from './protocol/serializers/own-serializers.ts';
 export { pythonDate, pythonTime, pythonUuid, type PythonValue } from './protocol/values/python-values.ts';
 export { DateTime, Decimal } from './protocol/values/typed-values.ts';
 export { valueSchemas } from './tasks/arguments/value-schemas.ts';

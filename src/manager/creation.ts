@@ -90,7 +90,8 @@ export async function createJob(
     job_type: jobType ?? null,
     user_id: userOf(userId ?? metadata['user_id']),
   };
-  const message = { ...messageOf(taskName, sendOptions), ...shownArguments(app.config, sendOptions) };
+  const serializer = app.sender.routed(taskName, sendOptions).serializer ?? app.config.taskSerializer;
+  const message = { ...messageOf(taskName, sendOptions), ...shownArguments(app.config, sendOptions), serializer };
   if (!(await store.transitions.create(id, meta, message, etaMs))) {
     const existing = await reader.one(id);
     if (existing !== null) throw new JobConflictError(`job ${id} already exists`, existing.status);

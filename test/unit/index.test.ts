@@ -9,7 +9,7 @@ const VALUES = `
   ContentDisallowedError DateTime Decimal DecodeError Duration TimeZone dumpPickle loadPickle EagerResult EncodeError Ignore IllegalStateError IncompleteStreamError InvalidSignatureError InvalidTaskError MaxRetriesExceededError
   NotRegisteredError PythonError pythonDate pythonTime pythonUuid Reject Retry SoftTimeLimitExceeded Task TaskContext TaskError TaskHandler
   TaskRevokedError TimeLimitExceeded TimeoutError ValidationError WorkerShutdownError createLogger currentTask
-  defineResource findCurrentTask registerSerializer registerType taskCatalog taskClient
+  defineResource findCurrentTask jsonCodec registerSerializer registerType taskCatalog taskClient
   BaseTask CheckpointableTask CircuitOpenError DatabaseTask ResumableTask circuitBreaker ForbiddenError InputError JobManager JobConflictError JobNotFoundError Pause UnauthenticatedError inBatches
   Group GroupResult ResultSet Signature chain chord chunks group maybeSignature signals signature xmap xstarmap
   crontab schedule solar RedBeat startWorker valueSchemas

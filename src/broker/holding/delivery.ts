@@ -35,6 +35,7 @@ type Settlement = 'acknowledged' | 'requeued' | 'parked' | 'quarantined' | 'kept
  */
 export class Delivery {
   readonly queue: string;
+  readonly contentType: Envelope['contentType'] | undefined;
   /** Numbers the deliveries of this process in the order in which they were taken. */
   readonly serial = (lastSerial += 1);
   /** The last message that the fetch skipped before it took this one. */
@@ -94,6 +95,7 @@ export class Delivery {
     this.queue = queue;
     this.raw = raw;
     this.#envelope = envelope;
+    this.contentType = envelope?.contentType;
     this.isDue = isDue;
   }
 

@@ -79,7 +79,12 @@ export async function registerIn(store: JobStore, envelope: Envelope, maxBytes: 
   if (readJobMessage(headers.custom, body.kwargs).originalJobId !== null) return;
   const dueMs = isLaterAttempt(envelope.headers) ? 0 : (parseIso8601(headers.eta ?? '')?.epochMs ?? 0);
   await store.transitions.registerIfNew(headers.id, {
-    message: recordOf({ headers, body, delivery: { decode: () => envelope }, deliveryInfo: originOf(envelope) }),
+    message: recordOf({
+      headers,
+      body,
+      delivery: { contentType: envelope.contentType, decode: () => envelope },
+      deliveryInfo: originOf(envelope),
+    }),
     isComplete: true,
     etaMs: dueMs > Date.now() ? dueMs : null,
   });

@@ -6,6 +6,7 @@ import { types } from 'node:util';
 import { ConfigError, DecodeError, EncodeError } from '../../errors.ts';
 import { globalSingleton } from '../../util/values/global-singleton.ts';
 import { decodeUtf8, toBuffer } from '../values/bytes.ts';
+import { dumps, loads } from './json.ts';
 import { describe } from '../values/encodable.ts';
 
 /** The content type and the two functions of a custom serializer. */
@@ -22,6 +23,14 @@ export interface SerializerOptions {
   /** Parses what `encode` has produced. It receives a string or a Buffer, depending on `contentEncoding`. */
   readonly decode: (data: never) => unknown;
 }
+
+/** The functions of the serializer `json`, for one of your own. Unlike `JSON.parse`, they keep Python's long integers exact. */
+export const jsonCodec: {
+  /** Writes a value as kombu's JSON. */
+  readonly encode: (value: unknown) => string;
+  /** Reads kombu's JSON. An integer beyond 2^53 becomes a bigint. */
+  readonly decode: (text: string) => unknown;
+} = { encode: dumps, decode: loads };
 
 export interface CustomSerializer {
   readonly contentType: string;

@@ -57,6 +57,11 @@ export function contentTypeOf(name: string): string | undefined {
   return name.includes('/') ? name : (CONTENT_TYPES.get(name) ?? findCustomSerializer(name)?.contentType);
 }
 
+/** Returns the name of the serializer that reads a content type in this process. */
+export function serializerOf(contentType: string | null | undefined): string | undefined {
+  return [...customSerializerNames(), ...CONTENT_TYPES.keys()].find((name) => contentTypeOf(name) === contentType);
+}
+
 /**
  * Builds the set of accepted content types from serializer names (`json`, `msgpack`, `yaml`, `pickle`, `text`, `raw`)
  * or MIME types.

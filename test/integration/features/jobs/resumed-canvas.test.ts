@@ -3,11 +3,13 @@ import { beforeAll, describe, expect, test } from '@jest/globals';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { Celeriac, chain, chord, JobManager } from '../../../../src/index.ts';
+import { Celeriac, chain, chord, jsonCodec, JobManager, registerSerializer } from '../../../../src/index.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
+import { startTestWorker } from '../../../../src/testing/index.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
+import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { until } from '../../../support/until.ts';
 
 const server = useRedis();
@@ -98,6 +100,23 @@ describe.each(['solo', 'prefork'])('a failed job in pool %s', (pool) => {
     await expect(manager.resumeJob('restarted')).rejects.toThrow(`it was restarted as ${newId}`);
   });
 
+  test('completes its open chord when it is resumed, also a second time', async () => {
+    const job = app.signature('import', { args: ['open', 2], taskId: 'open' });
+    const other = note('open', 'other').set({ queue: 'later', taskId: 'open-other' });
+    const body = await chord([job, other], app.signature('echo')).applyAsync();
+    const untilFailed = (id: string) =>
+      until('the failure', async () => (await manager.getJob(id)).status === 'failed');
+    await until('the first run', async () => (await stateOf('open')) === 'FAILURE');
+    await untilFailed('open');
+    await untilFailed(await manager.resumeJob('open'));
+    await app.control.cancelConsumer('celery', { reply: true, limit: 1 });
+    const { stderr } = await command('resume', 'open');
+    await port.command('LMOVE', 'later', 'celery', 'LEFT', 'RIGHT');
+    await app.control.addConsumer('celery');
+    expect(await app.asyncResult(body.id).get()).toEqual(['open', 'other open']);
+    expect(stderr).not.toContain('chord');
+  });
+
   test('leaves its chord failed when it is resumed, and says so', async () => {
     const job = app.signature('import', { args: ['part', 1], taskId: 'part' });
     const body = await chord([job, note('part', 'other')], note('part', 'body')).applyAsync();
@@ -108,4 +127,37 @@ describe.each(['solo', 'prefork'])('a failed job in pool %s', (pool) => {
     await drain();
     expect([await did('part'), await stateOf(body.id)]).toEqual([['other'], 'FAILURE']);
   });
+});
+
+test('a resume keeps the serializer and the types of the arguments, and a process without that serializer refuses it', async () => {
+  registerSerializer('linked', {
+    contentType: 'application/x-linked',
+    encode: (value) => {
+      const [args, ...rest] = value as [unknown[]];
+      return jsonCodec.encode([args.map((arg) => (arg instanceof URL ? { href: arg.href } : arg)), ...rest]);
+    },
+    decode: (text: string) => {
+      const [args, ...rest] = jsonCodec.decode(text) as [{ href?: string }[]];
+      return [args.map((arg) => (arg.href === undefined ? arg : new URL(arg.href))), ...rest];
+    },
+  });
+  url = server.freshDb();
+  app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, acceptContent: ['linked', 'json'] }));
+  app.configure({ logger: keepingLogger([]) });
+  const seen: unknown[] = [];
+  app.task('fetch', { job: true, bind: true }, async (task, link: URL, id: bigint) => {
+    await task.step('begin', () => 1);
+    if (seen.push([link instanceof URL, id]) === 1) throw new Error('down');
+  });
+  autoClose(await startTestWorker(app));
+  const first = await app.sendTask('fetch', {
+    args: [new URL('https://shop.example'), 2n ** 60n + 1n],
+    serializer: 'linked',
+  });
+  await expect(first.get()).rejects.toThrow('down');
+  manager = autoClose(new JobManager(app));
+  await until('the end', async () => (await manager.getJob(first.id)).status === 'failed');
+  await expect(command('resume', first.id)).rejects.toThrow('unknown serializer "linked"');
+  await app.asyncResult(await manager.resumeJob(first.id)).get();
+  expect(seen).toEqual([1, 2].map(() => [true, 2n ** 60n + 1n]));
 });

@@ -83,7 +83,7 @@ export async function sendAgain(
   await app.sender.publish(built, {
     ...route,
     ...(message.priority === null ? {} : { priority: message.priority }),
-    serializer: own.serializer ?? config.taskSerializer,
+    serializer: message.serializer ?? own.serializer ?? config.taskSerializer,
     compression: own.compression ?? config.taskCompression ?? undefined,
   });
 }

@@ -36,11 +36,11 @@ export function originOf({ message, hasEnded }: Omit<Predecessor, 'stored'>, tas
 
 /**
  * Returns the parts of an old job's message that the job resuming it inherits: the task call, its callbacks and its chain.
- * It inherits the group and chord only of a job that has not ended, because they have counted a failure already.
+ * It inherits the group and chord unless they have counted the old job's failure for good.
  */
-export function inheritedMessage(message: MessageRecord, hasEnded: boolean): MessageRecord {
+export function inheritedMessage(message: MessageRecord, isCounted: boolean): MessageRecord {
   const call = withoutContinuation(message);
-  return hasEnded ? { ...call, chord: null, groupId: null, groupIndex: null } : call;
+  return isCounted ? { ...call, chord: null, groupId: null, groupIndex: null } : call;
 }
 
 /** Returns the call alone, for the restart of a finished job. Restarts can be repeated, but a chain continues only once. */
