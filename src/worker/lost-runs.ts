@@ -7,6 +7,7 @@
  */
 import { Delivery } from '../broker/holding/delivery.ts';
 import { RunRecords, type RecordedRun } from '../broker/leases/run-records.ts';
+import { Places } from '../broker/places/places.ts';
 import { storedException } from '../protocol/exceptions.ts';
 import { FAILURE, READY_STATES, REVOKED } from '../protocol/states.ts';
 import { validateEnvelope } from '../protocol/validate-envelope.ts';
@@ -58,15 +59,21 @@ export class LostRuns implements WorkerFeature {
   }
 
   async #endAll(): Promise<void> {
-    const { channel, config, types, signal } = this.#ports;
+    const { broker, channel, config, types, signal } = this.#ports;
     const ofDead = await this.#records.ofDead(GRACE_LEASES * config.celeriacLeaseSeconds);
     const lost = ofDead.filter(({ queue, task }) => channel.queues.includes(queue) && types.has(task));
     if (lost.length === 0) return;
+    // If a task was sent again under its id, the state belongs to that call. Its message leaves before its record appears.
+    const { found } = await new Places(channel.redis, broker).find(
+      lost.map(({ id }) => id),
+      { queues: channel.queues, otherQueues: true, places: ['queued', 'arriving', 'held', 'parked', 'limited'] },
+    );
     const all = await this.#records.all();
     for (const run of lost) {
       if (signal.aborted) return;
-      // If the task was sent again under its id, the state belongs to that run.
-      const isSuperseded = all.some(({ id, startedAtMs }) => id === run.id && startedAtMs > run.startedAtMs);
+      const isSuperseded =
+        found.some(({ taskId }) => taskId === run.id) ||
+        all.some(({ id, startedAtMs }) => id === run.id && startedAtMs > run.startedAtMs);
       await this.#end(run, isSuperseded).catch((error: unknown) => this.#logFailure(error));
     }
   }

@@ -58,8 +58,21 @@ export interface LeaseKeys {
  */
 export const RENEW = defineScript({
   file: 'broker/leases/lua/renew.lua',
-  call: (keys: Pick<BrokerKeys, 'members' | 'expiry' | 'unackedIndex'>, lease: LeaseKeys, leaseSeconds: number) => ({
-    keys: [keys.members, lease.member, lease.answers, keys.expiry, keys.unackedIndex, lease.held, ...lease.consumers],
+  call: (
+    keys: Pick<BrokerKeys, 'members' | 'expiry' | 'unackedIndex' | 'runners'>,
+    lease: LeaseKeys,
+    leaseSeconds: number,
+  ) => ({
+    keys: [
+      keys.members,
+      lease.member,
+      lease.answers,
+      keys.expiry,
+      keys.unackedIndex,
+      lease.held,
+      keys.runners,
+      ...lease.consumers,
+    ],
     args: [lease.instance, Math.ceil(leaseSeconds)],
   }),
   reply: reply.optional(reply.list(reply.text)),

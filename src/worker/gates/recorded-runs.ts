@@ -91,6 +91,12 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     if (delivery.record !== undefined) void this.#delete(delivery);
   }
 
+  /** The renewals no longer prolong the former id's grace, so its records move before a task can block the event loop. */
+  rejoined(): void {
+    clearTimeout(this.#timer);
+    this.#check();
+  }
+
   async close(): Promise<void> {
     this.destroy();
     await this.#deleteStale();

@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { RunRecords } from '../../../src/broker/leases/run-records.ts';
-import { UPDATE_RUNS } from '../../../src/broker/leases/scripts.ts';
+import { RENEW, UPDATE_RUNS } from '../../../src/broker/leases/scripts.ts';
 import { Celeriac, chain, chord, JobManager, type TaskContext } from '../../../src/index.ts';
 import { revokeLost } from '../../../src/operations/rerun/lost-part.ts';
 import { reconnectNow } from '../../../src/redis/connection/open-links.ts';
@@ -206,6 +206,33 @@ test('a worker that returns in time moves its records to its new id, and finishe
   s.release();
   await until('the chain to go on', () => s.effects.includes('ship a'));
   expect([await s.followUps(), await s.records()]).toEqual([['ship a'], []]);
+});
+
+test('the grace starts anew whenever a worker that cannot rejoin tries to renew its lease', async () => {
+  const s = await shop();
+  await s.order('a');
+  await s.running(1);
+  await (await s.cutOff()).stop();
+  await setGoneSince(s.redis);
+  const { instance } = s;
+  const lease = { instance, held: keys.held(instance), member: keys.member(instance), answers: keys.answers(instance) };
+  onCleanup(() => s.redis.command('CONFIG', 'SET', 'maxmemory', 0));
+  await s.redis.command('CONFIG', 'SET', 'maxmemory', 1);
+  expect(await RENEW.run(s.redis, keys, { ...lease, consumers: [] }, 600)).toBeNull();
+  expect(await new RunRecords(s.redis, keys).ofDead(10 * 600)).toEqual([]);
+});
+
+test('a lost task is not failed while a newer call under its id waits', async () => {
+  const s = await shop();
+  await Promise.all(['queued', 'delayed', 'alone'].map((id) => s.order(id)));
+  await s.running(3);
+  await s.cutOff();
+  await s.client.sendTask('pay', { taskId: 'delayed', countdown: 600 });
+  await until('the ETA to be parked', async () => (await s.redis.command('ZCARD', keys.parked('celery'))) === 1);
+  await s.client.control.pauseQueue('celery');
+  await s.client.sendTask('pay', { taskId: 'queued' });
+  await s.endGrace();
+  expect(await Promise.all(['queued', 'delayed', 'alone'].map(s.state))).toEqual(['PENDING', 'PENDING', 'FAILURE']);
 });
 
 test('a record waits for a worker of its queue, and expires without one', async () => {
