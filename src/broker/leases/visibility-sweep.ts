@@ -7,14 +7,13 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../log.ts';
-import { RELEASE_LOCK } from '../../redis/scripting/lock.ts';
+import { HOLD_LOCK, RELEASE_LOCK } from '../../redis/scripting/lock.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { EntryReader, EntryReport } from '../holding/entries.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { leaseClock } from './lease-clock.ts';
 import { Leases } from './leases.ts';
 import { DEAD_LETTER_LISTED, RESTORE_LISTED } from './scripts.ts';
-import { commandEvenIfFull } from '../../redis/memory/forced-writes.ts';
 
 export interface VisibilitySweepOptions {
   readonly redis: RedisPort;
@@ -41,16 +40,8 @@ export class VisibilitySweep {
   async run(): Promise<number> {
     const { redis, keys, mutexExpireSeconds } = this.#options;
     const token = randomUUID();
-    const locked = await commandEvenIfFull(
-      redis,
-      'SET',
-      keys.unackedMutex,
-      token,
-      'NX',
-      'PX',
-      Math.round(mutexExpireSeconds * 1000),
-    );
-    if (locked === null) return 0;
+    // Unlike `SET NX`, this also succeeds when it is resent after a lost reply.
+    if (!(await HOLD_LOCK.run(redis, keys.unackedMutex, token, Math.round(mutexExpireSeconds * 1000)))) return 0;
     try {
       return await this.#sweep();
     } finally {

@@ -19,6 +19,7 @@ import {
 import { readDeadLetterEntry } from '../../../src/broker/places/dead-letter-entry.ts';
 import { JOIN, LEAVE, RENEW } from '../../../src/broker/leases/scripts.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { HOLD_LOCK } from '../../../src/redis/scripting/lock.ts';
 import { envelope, stopChannel, testChannel, testPort, type TestChannel } from '../../support/channel.ts';
 import { onCleanup, useRedis } from '../../support/fixture.ts';
 import { calls, popsFrom, Proxy, type Instant } from '../../support/proxy.ts';
@@ -566,4 +567,11 @@ describe('acknowledging and releasing messages', () => {
       ]),
     ).toEqual([true, true, true, true]);
   });
+});
+
+test('a sweep releases its mutex if the reply that grants it is lost', async () => {
+  await redis.command('SCRIPT', 'LOAD', HOLD_LOCK.lua);
+  const locked = proxy.lose('reply', (command) => command.includes(keys.unackedMutex));
+  await Promise.all([open().channel.start(), locked]);
+  await until('the release', async () => (await redis.command('EXISTS', keys.unackedMutex)) === 0);
 });
