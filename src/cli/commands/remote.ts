@@ -13,7 +13,7 @@ import { pluralize } from '../../util/values/pluralize.ts';
 import { narrowInt } from '../../protocol/values/python-number.ts';
 import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_UNAVAILABLE, EX_USAGE } from '../base/exit-codes.ts';
-import { list, seconds } from '../base/options.ts';
+import { filterList, list, seconds } from '../base/options.ts';
 import { print, warn } from '../base/printing.ts';
 import { toDisplayReply, getPrintOptions, printReply, type PrintOptions } from '../base/replies.ts';
 import { dumpJson } from '../base/wire-json.ts';
@@ -42,9 +42,11 @@ export function controlCommand(): Command {
 
 /** The options that `inspect`, `control` and `status` share. */
 export function withRemoteOptions(command: Command): Command {
+  // Differs from Celery, where an empty destination, as from an unset variable, sends a command to all workers.
+  const names = command.name() === 'control' ? filterList : list;
   return command
     .option('-t, --timeout <seconds>', 'how long to wait for the next reply', seconds, 1)
-    .option('-d, --destination <names>', 'only these node names, comma-separated', list)
+    .option('-d, --destination <names>', 'only these node names, comma-separated', names)
     .option('-j, --json', 'print JSON');
 }
 

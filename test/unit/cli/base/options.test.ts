@@ -182,7 +182,7 @@ describe('filters', () => {
     'jobs list': '--status --job-type --task --user --waits-for --waiting-step --since --until --older-than',
     'queues tasks': '--state --name --search',
   });
-  const LISTS = Object.entries({ purge: '-Q -X', worker: '-Q -X', migrate: '-Q -T', why: '-Q' });
+  const LISTS = Object.entries({ purge: '-Q -X', worker: '-Q -X', migrate: '-Q -T', why: '-Q', control: '-d' });
   const each = (table: [string, string][]) =>
     table.flatMap(([path, options]) => options.split(' ').map((option): [string, string] => [path, option]));
 
@@ -203,8 +203,8 @@ describe('filters', () => {
     await expect(parseOptions(path, [option, value, option, value])).rejects.toThrow('given twice');
   });
 
-  test('a second list adds to the first, and an empty destination is accepted as in Celery', async () => {
+  test('a second list adds to the first, and inspect accepts an empty destination as in Celery', async () => {
     expect(await parseOptions('purge', ['-Q', 'a', '-Q', 'b,c'])).toEqual({ queues: ['a', 'b', 'c'] });
-    expect(await parseOptions('control', ['-d', ''])).toMatchObject({ destination: [] });
+    expect(await parseOptions('inspect', ['-d', ''])).toMatchObject({ destination: [] });
   });
 });
