@@ -1,9 +1,9 @@
 /** Requeues the tasks that this worker will not finish, or fails them if they cannot be delivered again. */
 import type { Delivery } from '../broker/holding/delivery.ts';
-import { WorkerShutdownError } from '../errors.ts';
+import { SoftTimeLimitExceeded, WorkerShutdownError } from '../errors.ts';
 import { sentences } from '../log.ts';
 import { recordThrown } from '../tasks/context/run-details.ts';
-import { describeError, isOneOf, tracebackOf } from '../tasks/outcome/failure.ts';
+import { describeError, isAbort, isOneOf, tracebackOf } from '../tasks/outcome/failure.ts';
 import { lostForGood } from '../tasks/outcome/outcome.ts';
 import { sleep } from '../util/async/sleep.ts';
 import type { Request } from './request/request.ts';
@@ -112,11 +112,14 @@ export class UnfinishedTasks {
   }
 
   /** Fails a run in the worker's own process at once, because its handler may wait for an event that will never come. */
-  fail(request: Request, error: Error): void {
+  fail(request: Request, thrown: Error): void {
     const { controller, isRunning, signum, startedAt, type } = request;
     const { context } = controller;
     // A terminated run is revoked, whatever goes wrong in it.
     if (!isRunning || signum !== null || context === undefined) return;
+    const error = controller.signal.aborted && isAbort(thrown) ? (controller.signal.reason as Error) : thrown;
+    // Any other stop that has killed a program decides the outcome itself.
+    if (error !== thrown && !(error instanceof SoftTimeLimitExceeded)) return;
     recordThrown(context, error);
     controller.abort(error);
     context.end(error);

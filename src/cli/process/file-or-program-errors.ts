@@ -7,19 +7,19 @@ import { readSafely } from '../../tasks/outcome/failure.ts';
 /** The codes of `fs.rm` and `fs.cp`, and of the streams of zlib, Brotli and Zstandard. */
 const FILE_CODES = /^(?:ERR_FS_|Z_|ERR__ERROR_|ZSTD_error_)/u;
 
-const inputErrors = new WeakSet<object>();
+const programErrors = new WeakSet<object>();
 
 /**
- * Starts to record the errors of each child process's stdin, without handling them. A "write EPIPE" there could
- * otherwise not be distinguished from a socket's.
+ * Starts to record the errors of each child process and its stdin, without handling them. An AbortError or a "write EPIPE"
+ * could otherwise not be distinguished from a socket's.
  */
-export function watchProgramInputs(): void {
+export function watchProgramErrors(): void {
+  const record = (error: unknown): unknown => error instanceof Error && programErrors.add(error);
   subscribe('child_process', (message) => {
     const { process: program } = message as { readonly process: ChildProcess };
+    program.on(errorMonitor, record);
     // Node.js publishes a child process before it has created its streams, so wait for the next tick.
-    process.nextTick(() =>
-      program.stdin?.on(errorMonitor, (error: unknown) => error instanceof Error && inputErrors.add(error)),
-    );
+    process.nextTick(() => program.stdin?.on(errorMonitor, record));
   });
 }
 
@@ -33,5 +33,5 @@ export function isOfFileOrProgram(error: unknown): boolean {
   if (FILE_CODES.test(code) || (syscall !== '' && text('message').startsWith(`${code}: `))) return true;
   // `exec` reports a failure with its command, and `execSync` with the program's pid and output.
   const hasFailed = text('cmd') !== '' || ['pid', 'output'].every((name) => readSafely(error, name) !== undefined);
-  return hasFailed || syscall.startsWith('spawn') || inputErrors.has(error as object);
+  return hasFailed || syscall.startsWith('spawn') || programErrors.has(error as object);
 }

@@ -17,11 +17,11 @@ import { noteRejection, type Rejection } from '../../tasks/context/unhandled-rej
 import { flushTelemetry } from '../../tasks/tracing/flush.ts';
 import { isCollectedFile, surviveCollectedFiles } from '../../worker/pool/base/collected-files.ts';
 import type { CoreWorker } from '../../worker/worker.ts';
-import { isOfFileOrProgram, watchProgramInputs } from './file-or-program-errors.ts';
+import { isOfFileOrProgram, watchProgramErrors } from './file-or-program-errors.ts';
 
 export function handleUncaughtErrors(logger: RootLogger, worker?: Pick<CoreWorker, 'failRun' | 'beforeCrash'>): void {
   surviveCollectedFiles(logger);
-  watchProgramInputs();
+  watchProgramErrors();
   const rejections = new WeakMap<Promise<unknown>, Rejection>();
   let exiting: Promise<void> | undefined;
   // These functions run outside the error's async context. Otherwise the tasks that they start or end would inherit

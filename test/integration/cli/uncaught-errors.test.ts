@@ -35,6 +35,7 @@ describe('an error that a task leaves behind', () => {
     ['a stream of a file', 'stream', /^Error: ENOENT.*open/u],
     ['a read of a file', 'directory', /^Error: EISDIR.*read/u],
     ['a program that does not start', 'spawn', /^Error: spawn .* ENOENT/u],
+    ['a program that its own timeout kills', 'timeout', /^AbortError/u],
     ['a program that fails', 'exec', /^Error: Command failed/u],
     ['a synchronous program in a callback', 'execSync', /^Error: Command failed/u],
     ["a program's input", 'input', /^Error: write E(?:PIPE|CONNRESET)/u],
@@ -58,6 +59,11 @@ describe('an error that a task leaves behind', () => {
       await result.get({ timeout: 60 });
       await until('the log', () => shared.worker.output().includes(`left behind by task ${name}[${result.id}]`));
     }
+  });
+
+  test('fails it if the soft limit has killed its program, unless it listens for that error', async () => {
+    await expect(shared.call('dump', false)).rejects.toThrow('SoftTimeLimitExceeded');
+    expect(await shared.call('dump', true)).toBe('partial');
   });
 
   test('rolls its resources back and reaches onFailure. One that the rollback leaves behind spares other tasks', async () => {
