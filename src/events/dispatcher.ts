@@ -105,17 +105,18 @@ export class EventDispatcher {
    * @param type - `<group>-<subject>`, such as `task-started`.
    * @param fields - must be serializable. Otherwise the event is dropped and an error is logged.
    * @param group - the group with whose events it is enabled and kept in order, if that is not its own.
+   * @param atMs - when it happened, if it is sent later.
    */
-  send(type: string, fields: EventFields = {}, group = eventGroup(type)): void {
+  send(type: string, fields: EventFields = {}, group = eventGroup(type), atMs = Date.now()): void {
     if (!this.#sends(group)) return;
     const chunk = this.#chunks.get(group);
     if (chunk === undefined) {
-      this.#sink.publish(this.#event(type, fields), eventRoutingKey(type));
+      this.#sink.publish(this.#event(type, fields, atMs), eventRoutingKey(type));
       return;
     }
     try {
-      if (this.#sink.acceptsJson === true) chunk.json += this.#serialize(type, fields);
-      else chunk.events.push(this.#event(type, fields));
+      if (this.#sink.acceptsJson === true) chunk.json += this.#serialize(type, fields, atMs);
+      else chunk.events.push(this.#event(type, fields, atMs));
     } catch {
       // Keep the event out of the chunk. The sink logs and drops an event that it cannot serialize.
       this.#sink.publish(this.#event(type, fields), eventRoutingKey(type));
@@ -176,8 +177,7 @@ export class EventDispatcher {
   }
 
   /** Serializes an event as `dumps` would, with a leading comma so that it can be appended to a chunk. */
-  #serialize(type: string, fields: EventFields): string {
-    const now = Date.now();
+  #serialize(type: string, fields: EventFields, now: number): string {
     this.#offset(now);
     let text = `${this.#jsonPrefix}${this.#clock.forward()}`;
     for (const name in fields) text += `, ${jsonOf(name)}: ${jsonOf(fields[name])}`;
@@ -196,8 +196,7 @@ export class EventDispatcher {
     return this.#lastSeconds;
   }
 
-  #event(type: string, fields: EventFields): Event {
-    const now = Date.now();
+  #event(type: string, fields: EventFields, now = Date.now()): Event {
     // Keep the fields in the order in which Python Celery writes them in its events.
     return {
       hostname: this.hostname,

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
+import type { Event } from '../../../src/events/event.ts';
 import type { AsyncResult } from '../../../src/results/async-result.ts';
 import { DateTime, Decimal } from '../../../src/protocol/values/typed-values.ts';
 import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
@@ -255,3 +256,19 @@ describe.each(POOLS)('pool %s', (title, args) => {
     expect([await ignored.state(), await rejected.state()]).toEqual(['PENDING', 'FAILURE']);
   });
 });
+
+test.each(['prefork', 'threads'])(
+  'in the pool %s, a slot reports the end of a task before the start of its next',
+  async (pool) => {
+    const url = server.freshDb();
+    const client = autoClose(new Celeriac('client', { broker_url: url, result_backend: url }));
+    const types: string[] = [];
+    const note = ({ type }: Event): void => void types.push(type);
+    await autoClose(client.events.receiver({ 'task-started': note, 'task-succeeded': note })).start();
+    for (let i = 0; i < 20; i += 1) await client.sendTask('pools.add', { args: [i] });
+    const env = { POOLS_NOTES: join(tempFolder(), 'notes') };
+    await startWorker({ broker: url }, { app: APP, env, args: ['-P', pool, '-c', '1', '-E', '--without-mingle'] });
+    await until('all events', () => types.length === 40);
+    expect(types).toEqual(Array.from({ length: 20 }, () => ['task-started', 'task-succeeded']).flat());
+  },
+);
