@@ -2,8 +2,8 @@
  * Tracks the sends that have begun, so that neither the end of a run nor closing the app cuts off one that nobody awaits.
  * Not in Celery, whose sends are synchronous.
  */
-// oxlint-disable-next-line no-restricted-imports -- a test's fake timers may stall a send, and must not stall its limit too
-import { setImmediate, setTimeout } from 'node:timers/promises';
+// oxlint-disable-next-line no-restricted-imports -- see `realWait`
+import { scheduler, setImmediate } from 'node:timers/promises';
 import { TaskRevokedError, WorkerShutdownError } from '../../errors.ts';
 import { Observed, orRejection } from '../../util/async/observed.ts';
 import { TransientMap, TransientSet } from '../../util/values/transient.ts';
@@ -16,6 +16,12 @@ import { isInHook } from './write-guard.ts';
  * and so waits for that very send.
  */
 export const MAX_SEND_WAIT_MS = 3000;
+
+/**
+ * A test's fake timers may stall a send, and must not stall its limit too. They replace the exports of Node.js's timer modules
+ * and `scheduler.wait`, but not the method of its prototype.
+ */
+const realWait = (Object.getPrototypeOf(scheduler) as typeof scheduler).wait.bind(scheduler);
 
 /** Properties of the run's context, because WeakMap entries for every run would slow the hot path. */
 const SENDS = Symbol.for('celeriac.sends');
@@ -71,16 +77,16 @@ export class PendingSends {
 
   /**
    * Waits for the sends that are under way now, and returns undefined if there are none. Those that outlast the limit are
-   * not waited for again.
+   * not waited for again, and the result is then false.
    */
-  finish(limitMs = MAX_SEND_WAIT_MS): Promise<void> | undefined {
+  finish(limitMs = MAX_SEND_WAIT_MS): Promise<boolean> | undefined {
     // A cold stop has requeued its runs, which will repeat their sends.
     const begun = [...this.#sends.entries()].flatMap(([ended, run]) => (isStoppedCold(run) ? [] : [ended]));
     if (begun.length === 0) return undefined;
     return endWithin(limitMs, begun).then((isInTime) => {
-      if (isInTime) return;
       const count = begun.filter((ended) => this.#sends.delete(ended)).length;
       if (count > 0) this.#logger().warn('The app closes while it is still sending, so those calls may be lost');
+      return isInTime;
     });
   }
 }
@@ -130,7 +136,7 @@ async function endWithin(limitMs: number, sends: readonly Promise<void>[]): Prom
   const all = Promise.allSettled(sends.map((ended) => ended.finally(() => (left -= 1))));
   for (let before = Infinity; left > 0 && left < before;) {
     before = left;
-    await Promise.race([all, setTimeout(limitMs, undefined, { signal: timer.signal })]);
+    await Promise.race([all, realWait(limitMs, { signal: timer.signal })]);
   }
   timer.abort();
   return left === 0;

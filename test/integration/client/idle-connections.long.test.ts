@@ -28,12 +28,12 @@ beforeAll(async () => {
 });
 
 /** Runs the code as a separate program, in which `app` is defined. */
-function script(code: string, redis = url) {
+function script(code: string, redis = url, flags: string[] = []) {
   const source = `
     import { Celeriac, chain, group, JobManager } from ${JSON.stringify(dist)};
     const app = new Celeriac('script', { brokerUrl: ${JSON.stringify(redis)}, resultBackend: ${JSON.stringify(redis)} });
     ${code}`;
-  const child = spawn(process.execPath, ['--input-type=module', '-e', source], {
+  const child = spawn(process.execPath, [...flags, '--input-type=module', '-e', source], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   onCleanup(() => child.kill('SIGKILL'));
@@ -110,4 +110,14 @@ test('a script stays alive while a full Redis refuses to end the chain that it h
   await until('the refusal', () => running.output().includes('cannot write results'));
   await testPort(own).command('CONFIG', 'SET', 'maxmemory', '0');
   expect(await running.ended).toEqual({ code: 0, output: expect.stringMatching(/purged 1 FAILURE$/u) });
+});
+
+test('close() ends after a send that fake timers stall, even if they were installed before the import', async () => {
+  const fake = 'data:text/javascript,import { mock } from "node:test"; mock.timers.enable();';
+  const code = `void app.sendTask('add', { args: [1, 2] }).catch(() => {});
+    for (let i = 0; i < 10; i += 1) await app.broker.command('PING');
+    await app.close();
+    console.log('closed');`;
+  const { ended } = script(code, url, ['--import', fake]);
+  expect(await ended).toEqual({ code: 0, output: expect.stringMatching(/still sending.*closed/su) });
 });
