@@ -6,7 +6,7 @@ import { bodyOf } from '../../canvas/unsent-ids.ts';
 import { InvalidTaskError } from '../../errors.ts';
 import { Flags } from '../../features/history/flags.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
-import { PURGED } from '../../features/jobs/store/lifecycle/ending.ts';
+import { PURGED } from '../../features/jobs/store/lifecycle/finish.ts';
 import { isChildId } from '../../protocol/child-ids.ts';
 import { followersOf } from '../../protocol/followers.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
@@ -98,8 +98,7 @@ export class PurgedEnds {
     await this.#failFollowers(message);
     if (taskId === null || !isChildId(taskId)) return;
     const backend = await this.#ports.backend();
-    if (backend.isEnabled)
-      await backend.store({ taskId, state: PURGED.state, result: PURGED.exception, traceback: null, children: [] });
+    if (backend.isEnabled) await backend.store({ ...PURGED, taskId });
   }
 
   async #failFollowers({ raw, envelope }: Message): Promise<void> {
@@ -110,11 +109,7 @@ export class PurgedEnds {
     const { id, group: groupId, groupIndex } = readHeaders(envelope);
     const followUps = await this.#ports.followUps();
     if (!followUps.backend.isEnabled) return;
-    await followCancelled(
-      { id, groupId, groupIndex, headers: envelope.headers, ...embed },
-      PURGED.exception,
-      followUps,
-    );
+    await followCancelled({ id, groupId, groupIndex, headers: envelope.headers, ...embed }, PURGED.result, followUps);
     // Only the deleted message linked the rest of the chain to this task. The flags keep that link, so that `why` can
     // name the cause.
     const rest = followersOf(id, groupId, { chain: embed.chain }, MAX_NODES);

@@ -12,11 +12,16 @@ import { Members } from '../../features/jobs/store/access/members.ts';
 import { nowIso, parseTimestamp, type JobStore, type StoredJob } from '../../features/jobs/store/access/store.ts';
 import { FIELD } from '../../features/jobs/store/format/record.ts';
 import { readStatus } from '../../features/jobs/store/format/status.ts';
-import { finishIdleJob, PURGED, type IdleJobPorts } from '../../features/jobs/store/lifecycle/ending.ts';
-import { finishIdleCancel } from '../../features/jobs/store/lifecycle/idle-cancels.ts';
+import {
+  failure,
+  finish,
+  finishIdleCancel,
+  messageLoss,
+  PURGED,
+  type FinishPorts,
+} from '../../features/jobs/store/lifecycle/finish.ts';
 import { keepLastProgress } from '../../features/jobs/store/lifecycle/last-progress.ts';
 import { continuedJobs, ownerOf } from '../../features/jobs/store/resumes/resume-links.ts';
-import { messageLoss } from '../../features/jobs/upkeep/lost-jobs.ts';
 import { CALL_HEADER } from '../../protocol/origin.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
 import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
@@ -76,9 +81,13 @@ async function endJob(
   if (meta === null || record?.hasEnded === true || meta.completed_at != null || meta.forgotten === true) return false;
   if (status === 'completed' || status === 'failed') return false;
   if (await goesOnWithout(ports, job.stored, purged)) return true;
-  const follow: IdleJobPorts['follow'] = async (task, exception, state) =>
-    followCancelled(task, exception, await ports.followUps(), state);
-  const idle = { store, backend: await ports.backend(), follow };
+  const finishing: FinishPorts = {
+    store,
+    backend: await ports.backend(),
+    logger: ports.logger,
+    pythonLocks: ports.pythonLocks(),
+    follow: async (task, exception, state) => followCancelled(task, exception, await ports.followUps(), state),
+  };
   const message = await store.messageIfValid(id);
   // If the job has no stored message, only the purged one has its chord and chain. Nothing could notify or continue
   // them later, so they are notified now.
@@ -91,16 +100,16 @@ async function endJob(
     // Mark the job as shelved, which says that it has no message. If this process dies now, a manager or the upkeep
     // then ends it.
     const fields = { shelvedAt: nowIso(), ...(pythonLock !== null && { pythonLock }) };
-    if (!(await store.actions.cancel(job, PURGED.exception, fields))) return null;
-    await finishIdleCancel(idle, ports.pythonLocks(), id);
+    if (!(await store.actions.cancel(job, PURGED.result, fields))) return null;
+    await finishIdleCancel(finishing, id);
     return true;
   }
   const loss = messageLoss(id, 'was purged');
-  await keepLastProgress(idle, id, formerIds);
-  if (!(await store.actions.fail(job, loss.exception))) return null;
-  ports.logger.error(loss.text);
+  await keepLastProgress(finishing, id, formerIds);
+  if (!(await store.actions.fail(job, failure(loss).result))) return null;
+  ports.logger.error(loss.message);
   if (pythonLock !== null) await ports.pythonLocks().release(pythonLock);
-  await finishIdleJob(idle, id, message, loss);
+  await finish(finishing, id, failure(loss), { message, formerIds });
   return true;
 }
 

@@ -42,7 +42,7 @@ export interface JobEnding extends End {
   /** Start time of the job, or null if it never started or the time was not recorded. */
   readonly startedAt: string | null;
   /** True if a message has expired. That leaves the id free for later calls (../lifecycle/expiry.ts). */
-  readonly isExpired?: boolean;
+  readonly isExpired?: boolean | undefined;
 }
 
 export type Origin = Pick<MessageRecord, 'task' | 'headers' | 'kwargs'>;
