@@ -10,15 +10,10 @@ import { writeCheckpoint } from '../store/format/checkpoint-format.ts';
 import { checkpointFromKwargs } from '../../../protocol/job-message.ts';
 import { isCancelled } from '../store/format/meta.ts';
 import type { MessageRecord } from '../store/format/record.ts';
+import { PAUSE_GRACE_MS } from '../store/format/status.ts';
 import type { JobStore } from '../store/access/store.ts';
 import type { DiscardReason } from '../../../worker/request/end.ts';
 import type { Request } from '../../../worker/request/request.ts';
-
-/**
- * Older Python job managers pause a job by revoking it and setting `paused` in its metadata. This is how long to wait
- * after a revoke for that flag.
- */
-const GRACE_MS = 2000;
 
 export type RevokeDecision =
   /**
@@ -48,12 +43,12 @@ export async function decideRevoked(
   const { checkpointSeconds } = store.keys.settings;
   await store.redis.command('SET', store.keys.checkpoint(id), checkpoint, 'EX', checkpointSeconds, 'NX');
   // Ending the job as revoked also fails its chain or chord, and the earlier jobs that it resumes. That could not be
-  // undone if the revoke turned out to be part of a pause, so such a job first waits GRACE_MS for the `paused` flag. A
+  // undone if the revoke turned out to be part of a pause, so such a job first waits PAUSE_GRACE_MS for the `paused` flag. A
   // job with none of these needs no wait.
   if (!hasPredecessors && message.chord === null && (message.chain?.length ?? 0) === 0) return { kind: 'revoked' };
   const revokedAtMs = record?.revokedAtMs ?? Date.now();
   if (record?.revokedAtMs == null) await store.setRecord(id, { revokedAtMs });
-  if (Date.now() < revokedAtMs + GRACE_MS) return { kind: 'undecided', untilMs: revokedAtMs + GRACE_MS };
+  if (Date.now() < revokedAtMs + PAUSE_GRACE_MS) return { kind: 'undecided', untilMs: revokedAtMs + PAUSE_GRACE_MS };
   return { kind: hasPredecessors ? 'cancelled' : 'revoked' };
 }
 

@@ -163,6 +163,17 @@ export class JobStore {
     await this.redis.command('SET', this.keys.meta(id), meta, 'EX', ttlAfter(etaMs, this.keys.settings.metaSeconds));
   }
 
+  async revoke(...[ids, options]: Parameters<Revoke>): Promise<void> {
+    await this.#revoke?.(ids, options);
+  }
+
+  /** Revokes a cancelled job that has a message. The worker that runs or receives it ends the job. */
+  async terminate(id: string): Promise<void> {
+    await this.revoke([id], { terminate: true });
+    // The children come last. If the run saw a child's revoke before its own, it could catch that error and go on.
+    await this.revokeChildren(id);
+  }
+
   /** Stops the tasks for which a job's steps wait, except those that belong to other callers. */
   async revokeChildren(id: string): Promise<void> {
     await this.cancelCalls(await this.ownCalls(id));

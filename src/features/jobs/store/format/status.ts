@@ -38,6 +38,12 @@ export type JobStatus = (typeof JOB_STATUSES)[number];
 
 export const PAUSED = 'PAUSED';
 
+/**
+ * Older Python job managers pause a job by revoking it and setting `paused` in its metadata. This is how long to wait
+ * after a revoke for that flag.
+ */
+export const PAUSE_GRACE_MS = 2000;
+
 /** The statuses after which a job no longer changes. */
 export const FINAL_STATUSES: ReadonlySet<JobStatus> = new Set<JobStatus>(['completed', 'failed', 'cancelled']);
 

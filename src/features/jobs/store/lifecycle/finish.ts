@@ -119,8 +119,8 @@ export async function finish(
 
 /** Ends a cancelled job that has no message on the broker. If a purge has cancelled it, that stays its reason. */
 export async function finishIdleCancel(ports: FinishPorts, id: string): Promise<void> {
-  const [task] = await ports.backend.fetchMany([id]);
-  const isPurged = !(task instanceof Error) && storedException(task?.result)?.exc_message[0] === 'purged';
+  const { task } = await ports.store.actions.inspect(id);
+  const isPurged = !(task instanceof Error) && storedException(task.result)?.exc_message[0] === 'purged';
   await finish(ports, id, isPurged ? PURGED : CANCELLED, { isIdleCancel: true });
 }
 
