@@ -8,8 +8,7 @@ import type { Message } from '../../broker/places/place.ts';
 import { followCancelled } from '../../canvas/follow-ups/cancelled.ts';
 import { bodyOf } from '../../canvas/unsent-ids.ts';
 import { untilApplied, type InspectedJob } from '../../features/jobs/store/access/actions.ts';
-import { Members } from '../../features/jobs/store/access/members.ts';
-import { nowIso, parseTimestamp, type JobStore, type StoredJob } from '../../features/jobs/store/access/store.ts';
+import { JobStore, nowIso, parseTimestamp, type StoredJob } from '../../features/jobs/store/access/store.ts';
 import { FIELD } from '../../features/jobs/store/format/record.ts';
 import { readStatus } from '../../features/jobs/store/format/status.ts';
 import {
@@ -22,13 +21,23 @@ import {
 } from '../../features/jobs/store/lifecycle/finish.ts';
 import { keepLastProgress } from '../../features/jobs/store/lifecycle/last-progress.ts';
 import { continuedJobs, ownerOf } from '../../features/jobs/store/resumes/resume-links.ts';
+import { Reconciler } from '../../features/jobs/upkeep/reconcile.ts';
 import { CALL_HEADER } from '../../protocol/origin.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
+import { withSharedTrips } from '../../redis/connection/shared-trips.ts';
 import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
 import { definesJobs, registerIfJob } from './unregistered-jobs.ts';
 
 /** Notifies the chord and chain in a message. */
 type Notify = (message: Message) => Promise<void>;
+
+interface Purge {
+  readonly ports: OperationsPorts;
+  readonly finishing: FinishPorts;
+  readonly reconciler: Reconciler;
+  readonly sinceMs: number;
+  readonly notify: Notify;
+}
 
 /** Returns true if any job may wait for its first start. Its message need not show that it is a job. */
 export async function hasUnstartedJobs(ports: OperationsPorts): Promise<boolean> {
@@ -46,32 +55,52 @@ export async function endPurgedJobs(
   sinceMs: number,
   notify: Notify,
 ): Promise<Message[]> {
-  const store = await jobStoreOf(ports, ports.revoke);
-  if (store === null) return [...messages];
-  const { redis, keys } = store;
+  const opened = await jobStoreOf(ports);
+  if (opened === null) return [...messages];
+  const { redis, keys } = opened;
+  const backend = await ports.backend();
+  const writer = backend.metas.writer();
+  const chunked = { ...writer, redis: withSharedTrips(writer.redis) };
+  const store = new JobStore(withSharedTrips(redis), keys, {
+    metas: { ...backend.metas, writer: () => chunked },
+    revoke: ports.revoke,
+  });
   const ids = messages.map(({ taskId }) => taskId ?? '');
-  const metas = redis.pipeline(ids.map((id) => ['EXISTS', keys.meta(id), keys.legacyMeta(id)]));
-  const counts = await unlessUnreachable(ports, store, metas);
-  const others: Message[] = [];
-  for (const [at, message] of messages.entries()) {
-    const id = ids[at] as string;
-    const attempt = async (): Promise<boolean | null> =>
-      endJob(ports, store, await store.actions.inspect(id), message, sinceMs, notify);
-    const isJob = Number(counts[at]) > 0 || (await registerIfJob(ports, store, message));
-    if (!isJob || !(await untilApplied(id, attempt))) others.push(message);
-  }
-  return others;
+  const existing = redis.pipeline(ids.map((id) => ['EXISTS', keys.meta(id), keys.legacyMeta(id)]));
+  const counts = await unlessUnreachable(ports, opened, existing);
+  const finishing: FinishPorts = {
+    store,
+    backend,
+    logger: ports.logger,
+    pythonLocks: ports.pythonLocks(),
+    follow: async (task, exception, state) => followCancelled(task, exception, await ports.followUps(), state),
+  };
+  const reconciler = new Reconciler({ ...finishing, broker: ports.redis, config: ports.config });
+  const purge = { ports, finishing, reconciler, sinceMs, notify };
+  const known = new Set(ids.filter((_, at) => Number(counts[at]) > 0));
+  const ended = new Set<Message>();
+  const endAll = async ([id, ofId]: [string, Message[]]): Promise<void> => {
+    for (const message of ofId) {
+      const attempt = async (): Promise<boolean | null> => endJob(purge, await store.actions.inspect(id), message);
+      const isJob = known.has(id) || (await registerIfJob(ports, store, message));
+      if (isJob && (await untilApplied(id, attempt))) ended.add(message);
+    }
+  };
+  // The jobs end side by side, so that they share their round trips. Only the messages of one id take turns.
+  const [first, ...others] = Map.groupBy(messages, ({ taskId }) => taskId ?? '');
+  // One goes ahead, because Redis may lack the scripts, and each of the others would then be refused and sent again.
+  if (first !== undefined) await endAll(first);
+  const endings = others.map(endAll);
+  // After an error the caller may try again, which must not meet the rest of this attempt.
+  await Promise.allSettled(endings);
+  await Promise.all(endings);
+  return messages.filter((message) => !ended.has(message));
 }
 
 /** Returns true if the job's chord and chain need nothing more, or null if the job has changed, as by a resume. */
-async function endJob(
-  ports: OperationsPorts,
-  store: JobStore,
-  job: InspectedJob,
-  purged: Message,
-  sinceMs: number,
-  notify: Notify,
-): Promise<boolean | null> {
+async function endJob(purge: Purge, job: InspectedJob, purged: Message): Promise<boolean | null> {
+  const { ports, finishing, reconciler, sinceMs, notify } = purge;
+  const { store } = finishing;
   const { id, meta, record } = job.stored;
   const status = readStatus(meta?.status);
   // A process that finishes a purge meets the jobs that the dead one has ended. They may have been resumed since, so their
@@ -79,15 +108,11 @@ async function endJob(
   if ((parseTimestamp(record?.endedAt) ?? -Infinity) >= sinceMs) return true;
   // The message was a new call under the id of a finished job.
   if (meta === null || record?.hasEnded === true || meta.completed_at != null || meta.forgotten === true) return false;
-  if (status === 'completed' || status === 'failed') return false;
-  if (await goesOnWithout(ports, job.stored, purged)) return true;
-  const finishing: FinishPorts = {
-    store,
-    backend: await ports.backend(),
-    logger: ports.logger,
-    pythonLocks: ports.pythonLocks(),
-    follow: async (task, exception, state) => followCancelled(task, exception, await ports.followUps(), state),
-  };
+  // An earlier attempt may have got halfway, before its process died or Redis was full.
+  if (status === 'failed') return (await reconciler.reconcile(id)) === 'finish failure';
+  if (status === 'cancelled' && record?.shelvedAt != null) await reconciler.reconcile(id);
+  if (status === 'completed') return false;
+  if (await goesOnWithout(purge, job.stored, purged)) return true;
   const message = await store.messageIfValid(id);
   // If the job has no stored message, only the purged one has its chord and chain. Nothing could notify or continue
   // them later, so they are notified now.
@@ -137,7 +162,7 @@ async function pythonLockOf(
 
 /** Returns true if the purged message was only a copy: the job is stored for a resume, was resumed, waits or runs. */
 async function goesOnWithout(
-  ports: OperationsPorts,
+  { reconciler }: Purge,
   { record, meta }: StoredJob,
   { envelope }: Message,
 ): Promise<boolean> {
@@ -146,8 +171,7 @@ async function goesOnWithout(
   if (record === null) return false;
   if (record.shelvedAt !== null || record.resumedAs !== null) return true;
   if (record.instance === null) return record.waiting !== null && !(CALL_HEADER in envelope.headers);
-  const members = new Members(ports.redis, ports.settings.keys, ports.config.celeriacLeaseSeconds);
-  return (await members.liveInstances([record.instance]))?.size !== 0;
+  return (await reconciler.members.liveInstances([record.instance]))?.size !== 0;
 }
 
 function unlessUnreachable<Reply>(

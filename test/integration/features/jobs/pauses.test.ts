@@ -1,5 +1,6 @@
 /** What a pause keeps, what the cancel of a paused job releases, and a pause that a worker makes too late. */
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { Socket } from 'node:net';
 import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { DELETE_DETACHED, SEARCH_LIST } from '../../../../src/broker/places/scripts.ts';
 import { CANCEL, FAIL, SHELVE } from '../../../../src/features/jobs/store/access/action-scripts.ts';
@@ -210,6 +211,14 @@ describe('a purge of a paused job that has its message', () => {
     expect(await manager.app.asyncResult(hasBegun ? 'rest' : id).get()).toBe('done');
   });
 
+  test('fails it once, and not as purged, if it has two messages', async () => {
+    const id = await pausedInQueue(true);
+    await command('LPUSH', 'celery', (await command('LINDEX', 'celery', '0')) as string);
+    expect(await purger.control.purge()).toBe(2);
+    for (const each of [ID, id, 'rest'])
+      await expect(manager.app.asyncResult(each).get()).rejects.toThrow('Resume the job');
+  });
+
   test('refuses a resume from its cancel on', async () => {
     await pausedInQueue(false);
     const ending = proxy.hold(
@@ -271,6 +280,20 @@ describe.each(['stored', 'only in the queue'])(
     });
   },
 );
+
+test('a purge ends its jobs side by side, in a few writes to Redis', async () => {
+  const ids = await Promise.all(Array.from({ length: 200 }, () => manager.createJob('import')));
+  const purger = manager.app;
+  const write = jest.spyOn(Socket.prototype, '_write');
+  const writeMany = jest.spyOn(Socket.prototype, '_writev');
+  onCleanup(() => void jest.restoreAllMocks());
+  expect(await purger.control.purge()).toBe(200);
+  expect(write.mock.calls.length + writeMany.mock.calls.length).toBeLessThan(200);
+  const jobs = await Promise.all(ids.map((id) => manager.getJob(id)));
+  expect(new Set(jobs.map(({ status, error }) => `${status}: ${error?.message}`))).toEqual(
+    new Set(['cancelled: purged']),
+  );
+});
 
 test('a purge ends the job and the chain among the messages that have filled Redis', async () => {
   const { app } = manager;
