@@ -13,6 +13,7 @@ import type { Kind } from './kinds.ts';
 import { endLease } from './lease.ts';
 import { countMessages, type Messages } from './messages.ts';
 import { Relay } from './relay.ts';
+import type { NewSurvivor, Survivor } from './released-peers.ts';
 import { SweepWorker } from './sweep-worker.ts';
 import { FIRST_QUEUE, PLAIN_QUEUE, RESULT, type Probe } from './tasks.ts';
 import { Trace } from './trace.ts';
@@ -42,19 +43,22 @@ export class CrashRun {
   readonly #id = randomUUID();
   readonly #effects = new Effects();
   readonly #trace = new Trace();
-  readonly #workers: SweepWorker[] = [];
+  readonly #workers: Survivor[] = [];
   readonly #kind: Kind;
   readonly #database: Database;
   readonly #relay: Relay;
   readonly #client: Celeriac;
   readonly #manager: JobManager;
+  readonly #released: NewSurvivor | undefined;
   #victim = '';
   #replacement: OpenReplacement | undefined;
   #pausing: Promise<unknown> | undefined;
   /** The id that goes on after the user's action. */
   #idAfterAction: string | null = null;
 
-  constructor(kind: Kind, database: Database) {
+  /** @param released - makes the survivor one of the previous release, with a manager of each version beside it */
+  constructor(kind: Kind, database: Database, released?: NewSurvivor) {
+    this.#released = released;
     this.#kind = kind;
     this.#database = database;
     this.#relay = new Relay(database.url, this.#trace);
@@ -71,7 +75,7 @@ export class CrashRun {
       const { queues } = await this.#runVictim(point);
       const { total, ofVictim } = await this.#messages();
       dependsOnOrder = ofVictim > 0 && (total > ofVictim || this.#isActionDue);
-      const survivor = await this.#startWorker('survivor', this.#database.url);
+      const survivor = await this.#startSurvivor();
       await (order === 'early' ? this.#recoverEarly(survivor, queues) : this.#recoverLate(survivor));
       await this.#finish(survivor);
     } catch (error) {
@@ -115,12 +119,12 @@ export class CrashRun {
   }
 
   /** @param queues - those of the victim, one of which gets its message back */
-  async #recoverEarly(survivor: SweepWorker, queues: readonly string[]): Promise<void> {
+  async #recoverEarly(survivor: Survivor, queues: readonly string[]): Promise<void> {
     await this.#recoverVictim();
     for (const queue of queues) await survivor.consume(queue);
   }
 
-  async #recoverLate(survivor: SweepWorker): Promise<void> {
+  async #recoverLate(survivor: Survivor): Promise<void> {
     await survivor.consume(FIRST_QUEUE);
     await until('the follow-ups to run', async () => {
       if (!(await this.#isIdle(survivor))) return false;
@@ -138,7 +142,7 @@ export class CrashRun {
   }
 
   /** Returns true if the worker has nothing to do. Once it is through with its queues, it gets the next one with work. */
-  async #isIdle(worker: SweepWorker): Promise<boolean> {
+  async #isIdle(worker: Survivor): Promise<boolean> {
     const { moving, filled } = await this.#messages(worker.queues);
     if (moving > 0) return false;
     if (filled[0] !== undefined) await worker.consume(filled[0]);
@@ -146,7 +150,7 @@ export class CrashRun {
   }
 
   /** Waits until the call has ended as it would without a crash. */
-  async #finish(worker: SweepWorker): Promise<void> {
+  async #finish(worker: Survivor): Promise<void> {
     let missing: string | undefined;
     const hasEnded = async (): Promise<boolean> => {
       // The victim may have watched a child for its parent. This lets the survivor's next check find the child's result.
@@ -190,6 +194,15 @@ export class CrashRun {
 
   #messages(consumed: readonly string[] = []): Promise<Messages> {
     return countMessages(this.#database.redis, this.#victim, consumed);
+  }
+
+  async #startSurvivor(): Promise<Survivor> {
+    const { url } = this.#database;
+    if (this.#released === undefined) return this.#startWorker('survivor', url);
+    const survivor = this.#released(url, this.#effects, this.#pausing !== undefined);
+    this.#workers.push(survivor);
+    await Promise.all([survivor.start(), this.#manager.start()]);
+    return survivor;
   }
 
   async #startWorker(role: Role, url: string): Promise<SweepWorker> {

@@ -27,6 +27,10 @@ export class Effects {
     return outcome;
   }
 
+  get names(): string[] {
+    return this.#all.map(({ name }) => name);
+  }
+
   has(name: string): boolean {
     return this.#all.some((effect) => effect.name === name);
   }

@@ -9,9 +9,11 @@ import { testPort } from '../../../support/channel.ts';
 import { CrashRun, type Database } from '../../../support/crash-sweep/crash-run.ts';
 import { EARLY_IN_CHAIN, EarlyRun, OTHER_EARLY, type EarlyKind } from '../../../support/crash-sweep/early-run.ts';
 import { WITH_REPLACEMENT, WITHOUT_REPLACEMENT, type Kind } from '../../../support/crash-sweep/kinds.ts';
+import { releasedPeers, type NewSurvivor } from '../../../support/crash-sweep/released-peers.ts';
 import { sweep } from '../../../support/crash-sweep/sweep.ts';
 import { useRedis } from '../../../support/fixture.ts';
 import { releaseTest } from '../../../support/release-run.ts';
+import { describeWithRelease } from '../../../support/released.ts';
 
 const server = useRedis();
 let databases: [Database, ...Database[]];
@@ -27,8 +29,8 @@ beforeAll(() => {
   LeaseManager.prototype.renewInThread = () => undefined;
 });
 
-async function survivesEachCrash(_: string, kind: Kind): Promise<void> {
-  const { points, missed, late, faults } = await sweep((database) => new CrashRun(kind, database), databases);
+async function survives(kind: Kind, released?: NewSurvivor): Promise<void> {
+  const { points, missed, late, faults } = await sweep((database) => new CrashRun(kind, database, released), databases);
   expect(faults).toEqual([]);
   // Even the shortest job is fetched, registered, started, stored and acknowledged.
   const reached = points.filter((point) => !missed.includes(point));
@@ -37,9 +39,19 @@ async function survivesEachCrash(_: string, kind: Kind): Promise<void> {
   if (kind.followUps !== undefined || Object.values(WITH_REPLACEMENT).includes(kind)) expect(late).not.toEqual([]);
 }
 
+const survivesEachCrash = (_: string, kind: Kind): Promise<void> => survives(kind);
+
 test.each(Object.entries(WITH_REPLACEMENT))('%s survives a crash after any command', survivesEachCrash);
 
 releaseTest.each(Object.entries(WITHOUT_REPLACEMENT))('%s survives a crash after any command', survivesEachCrash);
+
+describeWithRelease('if a worker and a manager of the previous release take over', () => {
+  for (const [name, kind] of Object.entries({ ...WITH_REPLACEMENT, ...WITHOUT_REPLACEMENT }))
+    (name === 'a job that is paused and resumed' ? test : releaseTest)(
+      `${name} survives a crash after any command`,
+      async () => survives(kind, await releasedPeers()),
+    );
+});
 
 async function hasOneEnd(_: string, kind: EarlyKind): Promise<void> {
   const { points, missed, faults } = await sweep((database) => new EarlyRun(kind, database), databases);
