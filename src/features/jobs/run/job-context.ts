@@ -13,7 +13,7 @@ import { Pause } from '../../../tasks/outcome/predicates.ts';
 import type { TaskRequest } from '../../../tasks/outcome/request.ts';
 import type { TaskLogger } from '../../../tasks/outcome/task-logger.ts';
 
-export interface JobRunPorts {
+export interface JobContextPorts {
   readonly request: TaskRequest;
   readonly keys: JobKeys;
   readonly values: () => KeyValue | Promise<KeyValue>;
@@ -28,13 +28,13 @@ export interface JobRunPorts {
   readonly saveProgress: (data: ProgressData) => Promise<void>;
 }
 
-export class JobRun {
+export class JobContext {
   /** True if the run's last check has found a pause request. */
   hasSeenPause = false;
-  readonly #ports: JobRunPorts;
+  readonly #ports: JobContextPorts;
   #log: JobLog | undefined;
 
-  constructor(ports: JobRunPorts) {
+  constructor(ports: JobContextPorts) {
     this.#ports = ports;
   }
 
