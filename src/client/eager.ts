@@ -116,6 +116,9 @@ class EagerRun {
           retries: plan.retries,
         };
       }
+      case 'suspended':
+        // An eager run waits in memory, so the suspension is its caller's.
+        throw thrown as Error;
       case 'ignored': {
         const replacement = replacementOf(thrown);
         // `task.replace()` ends a task by throwing Ignore. In eager mode the replacement has already run, so its value

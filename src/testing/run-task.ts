@@ -50,7 +50,7 @@ export interface RunTaskOptions<Args extends readonly unknown[] = readonly unkno
   /**
    * Results by step name, as if an earlier run had finished these steps. This also supplies the results of `task.call` and
    * the values of `task.waitFor`. An Error makes its step throw once. A list that begins with an Error gives the outcomes of
-   * the step's starts, in order. Sleeps and the delays of a step's retries are skipped, and any other wait ends the run with a snooze.
+   * the step's starts, in order. Sleeps and the delays of a step's retries are skipped, and any other wait ends the run as `suspended`.
    */
   readonly steps?: Readonly<Record<string, unknown>>;
   /** What `task.startVersion()` returns, as if the job had started before a deploy. @defaultValue the task's `version` */

@@ -6,6 +6,7 @@
  */
 import { type ErrorIdentity } from '../../protocol/values/error-identity.ts';
 import { type ResultTuple } from '../../protocol/result-meta.ts';
+import { type Waits } from '../../protocol/waits.ts';
 import { type Replacement, type RetryPlan } from './predicates.ts';
 
 /**
@@ -60,6 +61,14 @@ export interface RetryOutcome extends Trail {
   /** The log message, such as `Retry in 5s: ValueError('x')`. */
   readonly message: string;
   readonly traceback: string | null;
+  readonly runtimeSeconds: number;
+}
+
+/** The run had only waits left. Nothing is stored, and its message is parked until one of them has ended. */
+export interface SuspendedOutcome extends Trail {
+  readonly kind: 'suspended';
+  /** @internal */
+  readonly waits: Waits;
   readonly runtimeSeconds: number;
 }
 
@@ -139,14 +148,10 @@ export type RunOutcome =
   | SuccessOutcome
   | FailureOutcome
   | RetryOutcome
+  | SuspendedOutcome
   | IgnoredOutcome
   | RejectedOutcome
   | PausedOutcome
   | RevokedOutcome;
 
 export type Outcome = RunOutcome | TimeoutOutcome | LostOutcome;
-
-/** Returns true for the snooze that ends a run with only waits left. It is no retry to hooks, monitors or metrics. */
-export function isSuspended(outcome: { readonly kind: string; readonly plan?: RetryPlan } | null): boolean {
-  return outcome?.plan?.waits !== undefined;
-}

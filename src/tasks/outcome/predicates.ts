@@ -4,7 +4,7 @@
  * Counterpart: TaskPredicate and its children in celery/exceptions.py (5.6.3).
  */
 import { CeleriacError, shareErrorClasses } from '../../errors.ts';
-import type { Waits } from '../../protocol/waits.ts';
+import { etaOf, type Waits } from '../../protocol/waits.ts';
 import { readSafely } from './failure.ts';
 
 export abstract class TaskPredicate extends CeleriacError {}
@@ -29,8 +29,6 @@ export interface RetryPlan {
   readonly checkpoint?: 'keep' | 'clear';
   /** Set if the task has called `task.snooze()`. */
   readonly snooze?: SnoozeOptions;
-  /** Set if the snooze is a suspension, because the run had only waits left. @internal */
-  readonly waits?: Waits;
 }
 
 /** Options of `task.snooze()`. */
@@ -89,6 +87,18 @@ export class Retry extends TaskPredicate {
     this.plan = plan;
     this.exc = exc;
   }
+}
+
+/** The error that ends a run with only waits left. Middleware and resources see it as a snooze, and so roll back. */
+export type Suspension = Retry & { readonly waits: Waits };
+
+const MAX_NAMED_WAITS = 3;
+
+export function suspensionFor(waits: Waits, retries: number): Suspension {
+  const countdownSeconds = Math.max(1, etaOf(waits) - Date.now()) / 1000;
+  const plan = { retries, countdownSeconds, eta: null, args: null, kwargs: null, options: {}, snooze: {} };
+  const names = waits.steps.slice(0, MAX_NAMED_WAITS).map(({ name }) => JSON.stringify(name));
+  return Object.assign(new Retry(plan, `when a wait has ended (snoozed): ${names.join(', ')}`), { waits });
 }
 
 /** Throw this to finish a task without changing its state. Nothing is stored, and the message is acknowledged. */
@@ -193,8 +203,8 @@ export function isRetry(thrown: unknown): thrown is Retry {
   return readSafely(thrown, 'code') === 'CELERIAC_RETRY';
 }
 
-export function isSuspension(thrown: unknown): boolean {
-  return isRetry(thrown) && thrown.plan.waits !== undefined;
+export function isSuspension(thrown: unknown): thrown is Suspension {
+  return isRetry(thrown) && 'waits' in thrown;
 }
 
 export function isIgnore(thrown: unknown): thrown is Ignore {

@@ -12,7 +12,6 @@ import { importShared } from '../../util/system/shared-packages.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import type { TaskContext } from '../context/context.ts';
 import type { Headers, Instrument, RunEnd, Settled } from './instrument.ts';
-import { isSuspended } from '../outcome/outcome.ts';
 
 const API_SYMBOL = Symbol.for('opentelemetry.js.api.1');
 const NAME = 'celeriac';
@@ -157,9 +156,9 @@ class OpenTelemetry implements Instrument {
   }
 
   #end(span: Api.Span, { outcome, error }: RunEnd): void {
-    span.setAttribute('celery.state', isSuspended(outcome) ? 'suspended' : outcome.kind);
-    if (isSuspended(outcome)) span.setAttribute('celeriac.suspended', true);
-    else if (outcome.kind === 'retry') span.setAttribute('celery.retry.reason', outcome.message);
+    span.setAttribute('celery.state', outcome.kind);
+    if (outcome.kind === 'suspended') span.setAttribute('celeriac.suspended', true);
+    if (outcome.kind === 'retry') span.setAttribute('celery.retry.reason', outcome.message);
     if (outcome.kind === 'timeout') {
       span.setAttribute('error.type', 'TimeLimitExceeded');
       this.#fail(span, 'TimeLimitExceeded', errorMessage(error));

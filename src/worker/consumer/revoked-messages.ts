@@ -16,7 +16,6 @@ import type { Request } from '../request/request.ts';
 import type { WorkerFeature } from '../settling/features.ts';
 import type { CoreGates } from '../gates/core-gates.ts';
 import type { Uses } from '../gates/components.ts';
-import { isSuspended } from '../../tasks/outcome/outcome.ts';
 
 export interface RevokedMessagesPorts extends Uses<
   'state' | 'rateLimits' | 'channel' | 'pool' | 'broker' | 'logger' | 'signal'
@@ -78,7 +77,7 @@ export class RevokedMessages implements WorkerFeature {
    * missed it in transit.
    */
   left({ end, headers }: Request): void {
-    if ((end === null || isSuspended(end)) && this.#ports.state.isRevoked(headers))
+    if ((end === null || end.kind === 'suspended') && this.#ports.state.isRevoked(headers))
       this.#search.searchFor([headers.id]);
   }
 

@@ -2,7 +2,7 @@
  * Counts tasks for the Prometheus metrics. Recording a task costs one Map lookup and a few additions. The counts are
  * converted to Prometheus format only on a scrape.
  */
-import { isSuspended, type Outcome } from '../../tasks/outcome/outcome.ts';
+import type { Outcome } from '../../tasks/outcome/outcome.ts';
 import type { Request } from '../request/request.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 
@@ -17,7 +17,7 @@ export const BUCKETS = [
  */
 const UNKNOWN = 'unknown';
 
-const STATUS: Readonly<Record<Outcome['kind'], string>> = {
+const STATUS: Readonly<Record<Exclude<Outcome['kind'], 'suspended'>, string>> = {
   success: 'SUCCESS',
   failure: 'FAILURE',
   timeout: 'FAILURE',
@@ -85,7 +85,7 @@ export class TaskCounters implements TaskObserver {
   /** Counts the run by how it has ended. That differs from its outcome after a cancel, or if its result cannot be stored. */
   settled({ headers, end, lateError }: Request, outcome: Outcome): void {
     const kind = end?.kind === 'revoked' ? 'revoked' : lateError === undefined ? outcome.kind : 'failure';
-    if (kind !== 'retry' || !isSuspended(outcome)) this.#statsOf(headers.task).count(STATUS[kind]);
+    if (kind !== 'suspended') this.#statsOf(headers.task).count(STATUS[kind]);
   }
 
   revoked(taskName: string): void {

@@ -9,7 +9,6 @@ import type { RequestOutcome } from '../request/end.ts';
 import type { Request } from '../request/request.ts';
 import { workerLost } from './terminated.ts';
 import { poisonError } from './poison.ts';
-import { isSuspended } from '../../tasks/outcome/outcome.ts';
 
 export function settledOf({ lateError, startedAt }: Request, end: RequestOutcome, maxCrashes: number): Settled {
   if (lateError instanceof Error) return { status: 'failed', error: lateError };
@@ -23,7 +22,7 @@ function statusOf(end: RequestOutcome, maxCrashes: number): Settled {
     case 'success':
       return { status: 'succeeded' };
     case 'retry':
-      return { status: isSuspended(end) ? 'other' : 'failed' };
+      return { status: 'failed' };
     case 'rejected':
       return { status: end.requeue ? 'other' : 'failed' };
     case 'failure': {
@@ -45,6 +44,7 @@ function statusOf(end: RequestOutcome, maxCrashes: number): Settled {
       return { status: 'failed', error: end.error };
     case 'joined':
       return { status: end.outcome.status === 'SUCCESS' ? 'succeeded' : 'failed' };
+    case 'suspended':
     case 'ignored':
     case 'paused':
     case 'revoked':

@@ -6,7 +6,8 @@ import { ConfigError, EncodeError } from '../../errors.ts';
 import { sentences } from '../../log.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
 import { resultTuple } from '../../protocol/result-meta.ts';
-import type { RetryOutcome } from '../../tasks/outcome/outcome.ts';
+import type { RetryOutcome, SuspendedOutcome } from '../../tasks/outcome/outcome.ts';
+import { suspensionFor } from '../../tasks/outcome/predicates.ts';
 import type { Request } from '../request/request.ts';
 import { endHold } from './end-hold.ts';
 import { fail } from './failure.ts';
@@ -20,6 +21,12 @@ export async function retry(request: Request, outcome: RetryOutcome, ports: Sett
   if (unsent !== null) return handleSendFailure(request, unsent.reason, ports);
   if (await runHooksOrFail(request, { kind: 'retry' }, ports)) return;
   reportRetry(request, outcome, ports);
+}
+
+/** Sends a suspended task again whose message cannot be parked, such as a broadcast. */
+export function snooze(request: Request, outcome: SuspendedOutcome, ports: SettlementPorts): Promise<void> {
+  const { plan, message } = suspensionFor(outcome.waits, request.headers.retries);
+  return retry(request, { ...outcome, kind: 'retry', plan, message, cause: null, traceback: null }, ports);
 }
 
 /**

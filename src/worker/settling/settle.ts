@@ -7,7 +7,7 @@
  *   success     SUCCESS        ack                 this file; success-in-canvas.ts first sends the follow-up tasks
  *   failure     FAILURE        ack, or drop *      failure.ts; includes results that are not serializable
  *   retry       RETRY          ack                 retry.ts; once the new message is in Redis, before the hooks
- *   suspended   none           park                a retry with waits, which features/jobs/worker/wait-gate.ts takes over
+ *   suspended   none           park                features/jobs/worker/wait-gate.ts; retry.ts if it cannot be parked
  *   ignored     none           ack                 this file
  *   paused      none           ack                 this file; only without jobs, which otherwise take this outcome over
  *   rejected    FAILURE        drop                rejected.ts
@@ -38,7 +38,7 @@ import { ACCUMULATE } from '../../protocol/forwarding.ts';
 import { accumulated } from '../canvas/accumulated.ts';
 import { signals } from '../../signals/signals.ts';
 import { needsEndCallbacks } from '../../tasks/hooks.ts';
-import { isSuspended, type SuccessOutcome } from '../../tasks/outcome/outcome.ts';
+import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
 import { CANCELLED, type RequestOutcome } from '../request/end.ts';
 import type { GateResult } from '../request/gate-result.ts';
 import { isInstrumented } from '../../tasks/tracing/instruments.ts';
@@ -56,7 +56,7 @@ import { failPoison } from './poison.ts';
 import type { SettlementPorts } from './ports.ts';
 import { reject } from './rejected.ts';
 import { settledOf } from './report.ts';
-import { retry } from './retry.ts';
+import { retry, snooze } from './retry.ts';
 import { discard, revoke } from './revoked.ts';
 import { storeState } from './store.ts';
 import { succeedInCanvas } from './success-in-canvas.ts';
@@ -71,6 +71,7 @@ const POSTRUN_STATE: Readonly<Partial<Record<RequestOutcome['kind'], string>>> =
   success: 'SUCCESS',
   failure: 'FAILURE',
   retry: 'RETRY',
+  suspended: 'SUSPENDED',
   ignored: 'IGNORED',
   paused: 'PAUSED',
   revoked: 'REVOKED',
@@ -135,7 +136,7 @@ export class Settlement {
       if (isInstrumented()) await ports.report?.(request, settledOf(request, end, ports.maxCrashes));
       // This is in `finally` so that `taskPostrun` is sent even if storing the outcome threw. Receivers that got
       // `taskPrerun` for this run rely on it to see the run finish.
-      const state = isSuspended(end) ? 'SUSPENDED' : POSTRUN_STATE[end.kind];
+      const state = POSTRUN_STATE[end.kind];
       if (state !== undefined && request.startedAt !== null && signals.taskPostrun.isListened)
         await ports.finish(request, { kind: 'over', state });
     }
@@ -176,6 +177,8 @@ export class Settlement {
         return fail(request, { ...outcome, exception: toWire(outcome.exception) }, ports);
       case 'retry':
         return retry(request, outcome, ports);
+      case 'suspended':
+        return snooze(request, outcome, ports);
       case 'ignored':
         await endHold(request, 'ack', ports);
         ports.logger.info(sentences.taskIgnored(request.name, request.id), request.logFields);

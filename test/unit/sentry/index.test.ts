@@ -6,7 +6,7 @@ import { celeryIntegration } from '../../../src/sentry/index.ts';
 import { registeredInstruments } from '../../../src/tasks/tracing/instrument.ts';
 import { instrumentSend } from '../../../src/tasks/tracing/instruments.ts';
 import { runTask } from '../../../src/tasks/trace.ts';
-import { Retry, type RetryPlan } from '../../../src/tasks/outcome/predicates.ts';
+import { suspensionFor } from '../../../src/tasks/outcome/predicates.ts';
 import { bench } from '../tasks/runtime.ts';
 
 const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
@@ -47,7 +47,10 @@ test("a suspension does not fail a middleware's span, but an error does", async 
   const spans: Sentry.Span[] = [];
   const middleware = (_task: unknown, next: () => Promise<unknown>) =>
     Sentry.startSpan({ name: 'own' }, (span) => (spans.push(span), next()));
-  for (const thrown of [new Retry({ args: null, waits: {} } as RetryPlan, 'later'), new Error('failed')]) {
+  for (const thrown of [
+    suspensionFor({ steps: [], calls: [], values: [], untilMs: null, idleMs: 0 }, 0),
+    new Error('failed'),
+  ]) {
     const { definition, context } = bench(() => Promise.reject(thrown), { middleware });
     await runTask(definition, context, [], {});
   }

@@ -13,7 +13,7 @@ import {
   type SpanOptions,
   type Tracer,
 } from '@opentelemetry/api';
-import { Retry, type RetryPlan } from '../../../src/tasks/outcome/predicates.ts';
+import { Retry, suspensionFor, type RetryPlan } from '../../../src/tasks/outcome/predicates.ts';
 import { runTask } from '../../../src/tasks/trace.ts';
 import { instrumentSend, isInstrumented } from '../../../src/tasks/tracing/instruments.ts';
 import { bench } from './runtime.ts';
@@ -175,11 +175,14 @@ test('the Sentry trace and custom headers are copied into the nested headers fie
 });
 
 test.each([
-  ['a suspension', { waits: {} }, { code: SpanStatusCode.OK }],
-  ['a retry', {}, undefined],
-])("only a suspension gives a middleware's span a final status: %s", async (_, plan, status) => {
+  [
+    'a suspension',
+    suspensionFor({ steps: [], calls: [], values: [], untilMs: null, idleMs: 0 }, 0),
+    { code: SpanStatusCode.OK },
+  ],
+  ['a retry', new Retry({ args: null, kwargs: null } as RetryPlan, 'later'), undefined],
+])("only a suspension gives a middleware's span a final status: %s", async (_, thrown, status) => {
   const middleware = (_task: unknown, next: () => Promise<unknown>) => tracer.startActiveSpan('own', {}, () => next());
-  const thrown = new Retry({ args: null, kwargs: null, ...plan } as RetryPlan, 'later');
   const { definition, context: task } = bench(() => Promise.reject(thrown), { middleware });
   await runTask(definition, task, [], {});
   expect(spans.map((span) => [span.name, span.status])).toEqual([

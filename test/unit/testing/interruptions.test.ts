@@ -169,7 +169,7 @@ test('supplied results and errors outlast the interruptions, and a wait without 
     steps: { invoice: 'invoice', note: 1 },
   });
   expect(await run(handler, { interrupt: true, steps })).toMatchObject({
-    outcome: { kind: 'retry' },
+    outcome: { kind: 'suspended' },
     sent: [{ name: 'ship' }],
   });
 });

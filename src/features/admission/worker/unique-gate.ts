@@ -33,7 +33,6 @@ import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { Parts } from '../../../worker/parts.ts';
-import { isSuspended } from '../../../tasks/outcome/outcome.ts';
 
 export type UniquePorts = Pick<
   Parts,
@@ -140,8 +139,10 @@ export class UniqueGate {
     // running in Redis instead, so that it keeps the key until `left` is called.
     if (call !== undefined && request.overrun !== null) return this.#begin(request, call, true).then(() => undefined);
     // A suspended task keeps its message, and so its key, but no longer expires.
-    if (call !== undefined && isSuspended(end) && request.headers.expires !== null)
+    if (end.kind === 'suspended') {
+      if (call === undefined || request.headers.expires === null) return undefined;
       return this.#begin(request, call, request.isAcknowledged).then(() => undefined);
+    }
     // Release the unique key now, with two exceptions. A task that may be retried or redelivered keeps it. And a
     // duplicate never had it: releasing would only delete the record of when the duplicate was sent, which is needed to
     // recognize it if its message is redelivered before the ack.
@@ -328,7 +329,7 @@ export class UniqueGate {
 
 /** Returns true if the message has an expiry that has ceased to apply, as it does when a job starts. */
 function isExpiryLifted({ headers, expiresAtMs, end }: Request): boolean {
-  return headers.expires !== null && (expiresAtMs === null || isSuspended(end));
+  return headers.expires !== null && (expiresAtMs === null || end?.kind === 'suspended');
 }
 
 function failsWithoutKey({ type }: Request): boolean {

@@ -6,7 +6,7 @@ import type { Request } from '../../../worker/request/request.ts';
 
 /** How a task goes on after the worker is done with its current message. */
 export type Continuation =
-  /** `next` is sent after the `ending` hooks. */
+  /** `next` is sent, or parked if the task is suspended, after the `ending` hooks. */
   | { readonly kind: 'retry'; readonly next: NextCall }
   /**
    * The handler has already sent the replacement, so a worker may receive it before the `ending` hooks run. `next` is
@@ -33,6 +33,8 @@ export function continuationOf(request: Request): Continuation | null {
       const next = { ...same, ...changed, queue: queue ?? same.queue, headers: custom ?? same.headers };
       return { kind: 'retry', next };
     }
+    case 'suspended':
+      return { kind: 'retry', next: same };
     case 'lost':
       if (end.reason !== undefined) return null;
       return type.retryOnWorkerLost && request.hasRetriesLeft ? { kind: 'retry', next: same } : null;

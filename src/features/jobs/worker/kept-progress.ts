@@ -1,8 +1,8 @@
 /** Keeps the progress of a task, job or not, for its next attempt, and deletes it after a success. */
 import { CALL_HEADER } from '../../../protocol/origin.ts';
 import { parseIso8601 } from '../../../protocol/values/iso8601.ts';
-import { isSuspended, type SuccessOutcome } from '../../../tasks/outcome/outcome.ts';
-import type { RetryPlan } from '../../../tasks/outcome/predicates.ts';
+import { etaOf } from '../../../protocol/waits.ts';
+import type { SuccessOutcome } from '../../../tasks/outcome/outcome.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import type { RequestOutcome } from '../../../worker/request/end.ts';
 import type { Request } from '../../../worker/request/request.ts';
@@ -19,27 +19,25 @@ type Ports = Pick<Parts, 'backend' | 'config' | 'logger'>;
  * cannot have progress, whose retry stays exactly as Celery sends it.
  */
 export function keepProgress(request: Request, end: RequestOutcome, ports: Ports): Promise<void> | undefined {
-  const { bind, job, defaultRetryDelay } = request.type.definition.options;
-  const known = (end.kind === 'retry' ? end.call : undefined) ?? inheritedCall(request.headers.custom);
+  const { bind, job } = request.type.definition.options;
+  const known = ('call' in end ? end.call : undefined) ?? inheritedCall(request.headers.custom);
   // A run that crashed, or the job that this one resumes, may have stored steps that no outcome has reported.
   const mayHaveSteps =
-    end.kind === 'retry' ? request.deliveryInfo.redelivered || predecessors.has(request) : bind || job === true;
-  if (known === undefined && !mayHaveSteps) return undefined;
-  const dueMs = end.kind === 'retry' ? dueTimeOf(end.plan) : Date.now() + defaultRetryDelay * 1000;
-  return keep(request, known, dueMs, ports);
+    end.kind === 'lost' ? bind || job === true : request.deliveryInfo.redelivered || predecessors.has(request);
+  return known !== undefined || mayHaveSteps ? keep(request, known, ports) : undefined;
 }
 
-async function keep(request: Request, known: string | undefined, dueMs: number, ports: Ports): Promise<void> {
+async function keep(request: Request, known: string | undefined, ports: Ports): Promise<void> {
   const { id, headers, delivery } = request;
   const { backend, config, logger } = ports;
   const call = known ?? callOf(config, await readCall(config, delivery.raw));
   request.headers = { ...headers, custom: { ...headers.custom, [CALL_HEADER]: call } };
   markRetry(request);
   // wait-gate.ts keeps the progress of a suspended task.
-  if (backend.values.progress === undefined || isSuspended(request.end)) return;
+  if (backend.values.progress === undefined || request.end?.kind === 'suspended') return;
   // Not awaited: during an outage of the result backend, the retry would exist only in this process.
   progressOf(id, call, ports)
-    .keepPast(dueMs)
+    .keepPast(dueTimeOf(request))
     .catch((error: unknown) => logger.warn(`the steps of task ${id} may expire before its next attempt`, { error }));
 }
 
@@ -53,7 +51,10 @@ export async function endProgress(id: string, { call, clearsCheckpoint }: Succes
 }
 
 /** Returns the time of the next attempt in Unix milliseconds. */
-export function dueTimeOf({ eta, countdownSeconds }: RetryPlan): number {
+export function dueTimeOf({ end, type }: Request): number {
+  if (end?.kind === 'suspended') return etaOf(end.waits);
+  if (end?.kind !== 'retry') return Date.now() + type.definition.options.defaultRetryDelay * 1000;
+  const { eta, countdownSeconds } = end.plan;
   return (eta === null ? undefined : parseIso8601(eta)?.epochMs) ?? Date.now() + (countdownSeconds ?? 0) * 1000;
 }
 

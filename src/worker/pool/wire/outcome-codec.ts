@@ -91,6 +91,7 @@ function dumpsChecked(outcome: RunOutcome): string {
 const KINDS: ReadonlySet<unknown> = new Set<RunOutcome['kind']>([
   'failure',
   'retry',
+  'suspended',
   'ignored',
   'rejected',
   'paused',

@@ -6,8 +6,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import {
+  Broadcast,
   Celeriac,
   circuitBreaker,
+  signals,
   TaskHandler,
   TimeoutError,
   type JobManager,
@@ -93,6 +95,27 @@ describe('a suspended job', () => {
     });
     await work();
     expect(await resultOf((await job.delay()).id)).toBeGreaterThanOrEqual(500);
+  });
+
+  test.each([
+    ['is parked', 'celery', ['SUSPENDED', 'SUCCESS']],
+    ['is snoozed if it is a broadcast', 'everybody', ['onRetry', 'RETRY', 'SUCCESS']],
+  ])('%s, and finishes each step once', async (_, queue, expected) => {
+    const seen: unknown[] = [];
+    const taskQueues = ['celery', new Broadcast('everybody')];
+    const own = autoClose(new Celeriac('own', { brokerUrl: url, resultBackend: url, taskQueues }));
+    const job = own.task('job', { ...JOB, onRetry: () => void seen.push('onRetry') }, async (task) => {
+      await task.step('first', () => seen.push('step'));
+      await task.sleep('nap', 1.5);
+      return task.request.retries;
+    });
+    const onPostrun = ({ state }: { state: unknown }): void => void seen.push(state);
+    signals.taskPostrun.connect(onPostrun);
+    onCleanup(() => signals.taskPostrun.disconnect(onPostrun));
+    await testWorker(own).start();
+    expect(await resultOf((await job.applyAsync({ queue })).id)).toBe(0);
+    await until('the last signal', () => seen.includes('SUCCESS'));
+    expect(seen).toEqual(['step', ...expected]);
   });
 
   test('throws TimeoutError in each run after its deadline, and says that a value is late', async () => {

@@ -1,12 +1,12 @@
 /**
  * The waits of one run. Each is watched in memory while the run has other work. When only waits are left, the run is
- * suspended: its handler is cut off (tasks/context/cut.ts), and it ends with a snooze that lists the waits.
+ * suspended: its handler is cut off (tasks/context/cut.ts), and its outcome lists the waits.
  */
-import { etaOf, MAX_LISTED_WAITS, type WaitingStep, type Waits } from '../../../../protocol/waits.ts';
+import { MAX_LISTED_WAITS, type WaitingStep, type Waits } from '../../../../protocol/waits.ts';
 import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import { canCut, cut, cutReason, never } from '../../../../tasks/context/cut.ts';
 import { isInHook } from '../../../../tasks/context/write-guard.ts';
-import { Retry } from '../../../../tasks/outcome/predicates.ts';
+import { suspensionFor, type Suspension } from '../../../../tasks/outcome/predicates.ts';
 import { setTimeout } from '../../../../util/async/timers.ts';
 import { Activity } from '../tree/activity.ts';
 
@@ -14,7 +14,6 @@ import { Activity } from '../tree/activity.ts';
 const IDLE_MS = 100;
 /** How long a step or item may work beside the losers of its race. A test should not wait that long for its suspension. */
 const RACE_GRACE_MS = { worker: 10_000, test: 1000 };
-const MAX_NAMED_WAITS = 3;
 
 export interface Wait {
   readonly name: string;
@@ -37,8 +36,8 @@ export interface OpenWaitsPorts {
   readonly task: TaskContext;
   /** Returns the idle time that an earlier run has asked for, or 0. */
   readonly idleMs: () => number;
-  /** Called with the snooze, before the handler is cut off. */
-  readonly onCut: (snooze: Retry) => void;
+  /** Called before the handler is cut off. */
+  readonly onCut: (suspension: Suspension) => void;
   /** Called at most once, if the handler goes on after it was cut off. Its argument is the idle time that would have sufficed. */
   readonly onLate: (idleMs: number) => void;
 }
@@ -110,13 +109,8 @@ export class OpenWaits {
   }
 
   /** Returns the error that ends a suspended run. */
-  snooze(): Retry {
-    const waits = summarize(this.#frozen ?? [], this.#idleMs);
-    const countdownSeconds = Math.max(1, etaOf(waits) - Date.now()) / 1000;
-    const { retries } = this.#ports.task.request;
-    const plan = { retries, countdownSeconds, eta: null, args: null, kwargs: null, options: {}, snooze: {}, waits };
-    const names = waits.steps.slice(0, MAX_NAMED_WAITS).map(({ name }) => JSON.stringify(name));
-    return new Retry(plan, `when a wait has ended (snoozed): ${names.join(', ')}`);
+  snooze(): Suspension {
+    return suspensionFor(summarize(this.#frozen ?? [], this.#idleMs), this.#ports.task.request.retries);
   }
 
   /** Call this before a step or loop starts or finishes. If the run was cut off, returns a promise that never settles. */
@@ -182,16 +176,16 @@ export class OpenWaits {
     const open = [...this.#open];
     this.#frozen = [...(this.#frozen ?? []), ...open.map(({ wait }) => wait)];
     for (const { stop } of open) stop();
-    const snooze = this.snooze();
+    const suspension = this.snooze();
     if (open.length > 0 && !canCut(task)) {
       // If the code still waits for other steps after these errors, the next check cuts it off.
-      for (const each of open) reject(each, snooze);
+      for (const each of open) reject(each, suspension);
       return;
     }
     this.#cutAfter = this.#changedAt;
     this.stopSuspending();
-    onCut(snooze);
-    cut(task, snooze, () => this.#noteLate());
+    onCut(suspension);
+    cut(task, suspension, () => this.#noteLate());
   }
 
   #rejectAll(reason: unknown): void {

@@ -52,6 +52,13 @@ test.each<RunOutcome>([
   expect(plain).toEqual(outcome);
 });
 
+test.each(['json', 'pickle'])('a suspension is unchanged on its way from a pool child, with %s', (serializer) => {
+  const steps = [{ name: 'nap', kind: 'sleep', until: '2027-01-15T08:00:00.000Z' }] as const;
+  const waits = { steps, calls: ['id'], values: [], untilMs: 1_800_000_000_000, idleMs: 100 };
+  const outcome = { kind: 'suspended', waits, call: 'hash', runtimeSeconds: 0.5 } as const;
+  expect(decodeOutcome(encodeOutcome(1, outcome, false, serializer).frame)).toEqual(outcome);
+});
+
 test('a retry with an unregistered __type__ fails the run with an EncodeError', () => {
   const args = [{ __type__: 'cat', __value__: 1 }];
   const plan = { retries: 1, countdownSeconds: 5, eta: null, args, kwargs: null, options: {} };

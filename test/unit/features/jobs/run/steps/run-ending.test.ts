@@ -1,7 +1,7 @@
 /** The table that decides how a run with steps ends. */
 import { expect, test } from '@jest/globals';
 import { endingOf } from '../../../../../../src/features/jobs/run/steps/run-ending.ts';
-import { Ignore, Pause, Reject, Retry } from '../../../../../../src/tasks/outcome/predicates.ts';
+import { Ignore, Pause, Reject, Retry, suspensionFor } from '../../../../../../src/tasks/outcome/predicates.ts';
 
 const plan = { retries: 0, countdownSeconds: 1, eta: null, args: null, kwargs: null, options: {} };
 const waits = { steps: [], calls: [], values: [], untilMs: null, idleMs: 100 };
@@ -9,7 +9,7 @@ const ERRORS = {
   error: new Error('refused'),
   retry: new Retry({ ...plan, retries: 1 }, 'in 1s'),
   snooze: new Retry({ ...plan, snooze: {} }, 'in 1s'),
-  suspension: new Retry({ ...plan, snooze: {}, waits }, 'later'),
+  suspension: suspensionFor(waits, 0),
   pause: new Pause(),
   requeue: new Reject('busy', { requeue: true }),
   ignore: new Ignore(),

@@ -1,6 +1,6 @@
 /** Steps that are other tasks, without a worker. */
 import { expect, jest, test } from '@jest/globals';
-import { Celeriac, chain, PythonError, Signature } from '../../../../../../src/index.ts';
+import { Celeriac, chain, PythonError, Retry, Signature } from '../../../../../../src/index.ts';
 import { runTask } from '../../../../../../src/testing/run-task.ts';
 
 function shop(settings = {}) {
@@ -21,10 +21,20 @@ test("runTask returns the child's result that a test supplies, and sends nothing
   });
 });
 
-test('runTask records the call of a step without a supplied result, and the run is snoozed', async () => {
+test('runTask records the call of a step without a supplied result, and the run is suspended', async () => {
   const { outcome, sent } = await runTask(shop().deliver, { args: [7] });
   expect(sent).toMatchObject([{ name: 'load', args: [7] }]);
-  expect(outcome).toMatchObject({ kind: 'retry', plan: { retries: 0 } });
+  expect(outcome).toMatchObject({ kind: 'suspended' });
+});
+
+test('runTask shows a suspension to middleware as a snooze, and calls no hook', async () => {
+  const seen: unknown[] = [];
+  const { app, load } = shop();
+  app.use((_task, next) => next().catch((error: unknown) => void seen.push(error instanceof Retry && error.plan)));
+  const options = { bind: true, onRetry: () => void seen.push('onRetry') } as const;
+  const parent = app.task('parent', options, (task) => task.call('load', load.s(7)));
+  expect((await runTask(parent, { request: { retries: 2 } })).outcome.kind).toBe('suspended');
+  expect(seen).toMatchObject([{ retries: 2, snooze: {} }]);
 });
 
 test('with task_always_eager, the child runs in the same process', async () => {
