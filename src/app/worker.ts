@@ -5,13 +5,12 @@ import { planMapSlice } from '../features/admission/worker/map-gate.ts';
 import { PythonLocks } from '../features/admission/worker/python-locks.ts';
 import { FailureHistory } from '../features/history/worker/failure-history.ts';
 import { Jobs } from '../features/jobs/worker/jobs.ts';
-import { finishAbandonedPurges } from '../operations/queues/abandoned-purges.ts';
 import type { Composition, Parts } from '../worker/parts.ts';
-import type { WorkerFeature } from '../worker/settling/features.ts';
 import { FreedMemory } from '../worker/settling/freed-memory.ts';
 import { CoreWorker } from '../worker/worker.ts';
 import type { WorkerOptions } from '../worker/options.ts';
-import { FEATURES, operationsPortsOf, type Celeriac } from './app.ts';
+import { FEATURES, type Celeriac } from './app.ts';
+import { startLoops } from './worker-loops.ts';
 import { batchWarnings } from '../features/batches/worker/warnings.ts';
 
 export type { WorkerOptions };
@@ -40,7 +39,7 @@ export function composeWorker(parts: Parts): Composition {
       history,
       batches,
       memory,
-      purgeRecovery(parts),
+      { start: async () => startLoops(parts, jobs, admission) },
       ...(queueSlots ? [queueSlots] : []),
     ],
     commands: sharedLimitCommands(parts),
@@ -75,17 +74,5 @@ export function composeWorker(parts: Parts): Composition {
       // A revoke or the expiry may have come while the gates above waited for Redis.
       (request) => core.checkBeforeStart(request),
     ],
-  };
-}
-
-function purgeRecovery(parts: Parts): WorkerFeature {
-  return {
-    start() {
-      // oxlint-disable-next-line typescript/no-unsafe-class-instance-assignment -- `Worker` takes only this class
-      const operations = () => operationsPortsOf(parts.app as Celeriac);
-      // An isolated worker has no peers, and does no maintenance.
-      if (parts.peers !== undefined) void finishAbandonedPurges(parts, operations);
-      return Promise.resolve();
-    },
   };
 }

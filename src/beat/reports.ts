@@ -6,7 +6,7 @@ import { brokerSettings } from '../broker/base/settings.ts';
 import type { CoreApp } from '../client/app.ts';
 import { withUnlimitedRetries } from '../redis/base/options.ts';
 import { openRedis } from '../redis/connection/connection.ts';
-import { periodic } from '../util/async/periodic.ts';
+import { nowAndPeriodic } from '../util/async/periodic.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
 import { errorMessage } from '../util/values/error-message.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
@@ -44,9 +44,7 @@ export function startReporting(app: CoreApp, status: () => readonly EntryStatus[
     ]);
   const log = (error: unknown): void => app.logger.debug(`beat: cannot report its state: ${errorMessage(error)}`);
   const stopping = new AbortController();
-  void report(true)
-    .catch(log)
-    .then(() => periodic(REPORT_SECONDS, stopping.signal, () => report(true), log));
+  void nowAndPeriodic(REPORT_SECONDS, stopping.signal, () => report(true), log);
   return async () => {
     if (stopping.signal.aborted) return;
     stopping.abort();

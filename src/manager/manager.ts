@@ -23,8 +23,6 @@ import { forgetJob } from '../features/jobs/store/lifecycle/forget.ts';
 import { FINAL_STATUSES } from '../features/jobs/store/format/status.ts';
 import { canvasWarnings } from '../features/jobs/store/resumes/succession.ts';
 import type { JobStore, StoredJob } from '../features/jobs/store/access/store.ts';
-import { serveUnattended } from '../features/jobs/upkeep/unattended.ts';
-import { Upkeep } from '../features/jobs/upkeep/upkeep.ts';
 import { loadsAsText } from '../protocol/serializers/json.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { JobArchive } from './archive.ts';
@@ -34,6 +32,7 @@ import { jobEvents } from './events.ts';
 import { JobSender } from './job-sender.ts';
 import { isJobId, type Job } from './job.ts';
 import { JobList, QUERY_FIELDS, type JobPage, type JobQuery } from './list.ts';
+import { runJobLoops } from './loops.ts';
 import { Members } from '../features/jobs/store/access/members.ts';
 import { outlastingOutage, unlessUnreachable } from './outages.ts';
 import { JobReader, type FollowedJob } from './reader.ts';
@@ -422,8 +421,8 @@ export class JobManager {
       follow: finalizer.follow,
       pythonLocks: PythonLockServers.of(app),
     };
-    const repair = new Repair({
-      upkeep: (signal) => Promise.all([new Upkeep(shared).run(signal), serveUnattended(shared, signal)]),
+    const repair: Repair = new Repair({
+      loops: (signal) => runJobLoops(shared, repair, signal),
       store,
       reader,
       finalizer,

@@ -10,12 +10,12 @@ import { IndexWalk, type IndexWalkPorts } from './index-walk.ts';
 import { UnfinishedJobs, type UnfinishedPorts } from './unfinished.ts';
 
 export interface RepairPorts extends IndexWalkPorts, UnfinishedPorts {
-  /** The work that managers share with workers. It runs until the signal is aborted, and never rejects. */
-  readonly upkeep?: (signal: AbortSignal) => Promise<unknown>;
+  /** Runs the background loops (loops.ts) until the signal is aborted. Never rejects. */
+  readonly loops: (signal: AbortSignal) => Promise<unknown>;
 }
 
-const CHECK_INTERVAL_MS = 1000;
-const IDLE_CHECK_INTERVAL_MS = 2000;
+/** The further pause before the next check if no job is unfinished. */
+const IDLE_PAUSE_MS = 1000;
 const STOP_MS = 1000;
 /** Maximum time that a list of jobs waits for the scan that it has started. */
 const SCAN_WAIT_MS = 100;
@@ -26,7 +26,7 @@ export class Repair {
   readonly #unfinished: UnfinishedJobs;
   readonly #index: IndexWalk;
   readonly #logger: Logger;
-  readonly #upkeep: RepairPorts['upkeep'];
+  readonly #loops: RepairPorts['loops'];
   readonly #scanBudget = new CommandBudget();
   readonly #pruningBudget = new CommandBudget();
   /** The kinds of work whose last attempt has failed. */
@@ -40,27 +40,25 @@ export class Repair {
     this.#unfinished = new UnfinishedJobs(ports);
     this.#index = new IndexWalk(ports);
     this.#logger = ports.logger;
-    this.#upkeep = ports.upkeep;
+    this.#loops = ports.loops;
   }
 
   start(): void {
     if (this.#stopping !== undefined) return;
-    const stopping = new AbortController();
-    this.#stopping = stopping;
-    this.#running = Promise.all([
-      this.#upkeep?.(stopping.signal),
-      this.#repeat(stopping.signal, async () => {
-        if (!(await this.#unfinished.hasAny())) return IDLE_CHECK_INTERVAL_MS;
-        await this.refreshUnfinished();
-        return CHECK_INTERVAL_MS;
-      }),
-      this.#repeat(stopping.signal, async () => {
-        await this.#scanIfDue(stopping.signal);
-        if (this.#pruningBudget.allows(PACES.jobPruning))
-          await this.#charge(this.#pruningBudget, this.#index.prune(stopping.signal));
-        return CHECK_INTERVAL_MS;
-      }),
-    ]);
+    this.#stopping = new AbortController();
+    this.#running = this.#loops(this.#stopping.signal);
+  }
+
+  async checkUnfinished(signal: AbortSignal): Promise<void> {
+    await ((await this.#unfinished.hasAny()) ? this.refreshUnfinished() : sleep(IDLE_PAUSE_MS, signal));
+    this.#failing.delete(this.#unfinished);
+  }
+
+  /** Scans for unlisted jobs and prunes expired ones, each as often as its budget allows. */
+  async maintainIndex(signal: AbortSignal): Promise<void> {
+    await this.#scanIfDue(signal);
+    if (this.#pruningBudget.allows(PACES.jobPruning))
+      await this.#charge(this.#pruningBudget, this.#index.prune(signal));
   }
 
   /**
@@ -105,27 +103,14 @@ export class Repair {
       this.#failing.delete(budget);
     } catch (error) {
       budget.spend(FAILED_SCAN_COMMANDS);
-      this.#logFailure(budget, error);
+      this.logFailure(error, budget);
     }
   }
 
   /** Logs the first error of a series. After `stop` it logs nothing, because closing the connection fails the work. */
-  #logFailure(work: object, error: unknown): void {
+  logFailure(error: unknown, work: object = this.#unfinished): void {
     if (!this.#failing.has(work) && this.#stopping !== undefined)
       this.#logger.warn('maintenance of the job index failed', { error });
     this.#failing.add(work);
-  }
-
-  async #repeat(signal: AbortSignal, work: () => Promise<number>): Promise<void> {
-    while (!signal.aborted) {
-      let pauseMs = CHECK_INTERVAL_MS;
-      try {
-        pauseMs = await work();
-        this.#failing.delete(work);
-      } catch (error) {
-        this.#logFailure(work, error);
-      }
-      await sleep(pauseMs, signal);
-    }
   }
 }

@@ -5,7 +5,6 @@
 import type { Celeriac } from '../../app/app.ts';
 import { WOKEN_EVENT } from '../../events/event.ts';
 import type { ReceivedEvent } from '../../events/receiver.ts';
-import { periodic } from '../../util/async/periodic.ts';
 import { sleep } from '../../util/async/sleep.ts';
 
 interface Observation {
@@ -25,8 +24,6 @@ const SLACK_MS = 1500;
 const WINDOW_MS = 10_000;
 const BUSY_EVENTS = 5000;
 const PAUSE_MS = 60_000;
-/** How often `keepOn` broadcasts `enable_events`. */
-const KEEP_ON_SECONDS = 5;
 const MAX_WORKERS = 10_000;
 
 export class EventSenders {
@@ -47,12 +44,9 @@ export class EventSenders {
   }
 
   start(): void {
-    const { control, logger } = this.#app;
-    const { signal } = this.#stopping;
-    const log = (error: unknown): void => logger.debug(`Cannot watch or enable task events: ${String(error)}`);
-    void this.#listenUnlessFed(log);
-    const enable = (): Promise<unknown> => control.enableEvents().catch(log);
-    if (this.keepsOn) void enable().then(() => periodic(KEEP_ON_SECONDS, signal, enable, log));
+    void this.#listenUnlessFed((error) =>
+      this.#app.logger.debug(`Cannot watch or enable task events: ${String(error)}`),
+    );
   }
 
   stop(): void {

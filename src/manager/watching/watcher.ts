@@ -8,7 +8,7 @@ import { RedisLatency } from '../../events/heartbeats.ts';
 import type { EventReceiver, ReceivedEvent } from '../../events/receiver.ts';
 import { Roster, type WorkerProcess } from '../../features/history/roster.ts';
 import { HOLD_LOCK, RELEASE_LOCK } from '../../redis/scripting/lock.ts';
-import { periodic } from '../../util/async/periodic.ts';
+import { nowAndPeriodic, periodic } from '../../util/async/periodic.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { Fleet } from '../../operations/base/fleet.ts';
@@ -81,10 +81,8 @@ export class Watcher {
       this.#ports.operations.logger.warn(`Cannot check the states of workers and tasks: ${String(error)}`);
     };
     void this.#listen(signal, onError);
-    const trackWorkers = (): Promise<void> => this.#trackWorkers();
-    await trackWorkers().catch(onError);
     void periodic(QUIET_MS / 1000, signal, () => this.#checkTasks(), onError);
-    await periodic(ROUND_SECONDS, signal, trackWorkers, onError);
+    await nowAndPeriodic(ROUND_SECONDS, signal, () => this.#trackWorkers(), onError);
     await this.#release().catch(onError);
   }
 

@@ -21,3 +21,9 @@ export async function periodic(
     }
   }
 }
+
+/** Like `periodic`, but the first run is at once. */
+export const nowAndPeriodic: typeof periodic = async (seconds, signal, task, onError) => {
+  await task().catch(onError);
+  await periodic(seconds, signal, task, onError);
+};

@@ -25,7 +25,6 @@ import { READY_STATES } from '../../../protocol/states.ts';
 import type { BadKey, KeyReader } from '../../../tasks/arguments/argument-key.ts';
 import type { TaskDefinition } from '../../../tasks/task.ts';
 import { uniqueReader } from '../unique/key.ts';
-import { periodic } from '../../../util/async/periodic.ts';
 import { continuationOf, originOf, predecessors } from '../../continuation/worker/continuation.ts';
 import { HeldKeys } from './held-keys.ts';
 import { dropLinks, droppedLinks } from '../../../worker/request/apply-changes.ts';
@@ -39,7 +38,6 @@ export type UniquePorts = Pick<
   'backend' | 'background' | 'broker' | 'channel' | 'config' | 'logger' | 'park' | 'settlement'
 >;
 
-const SWEEP_SECONDS = 5;
 /**
  * Outcomes after which the task may be retried or redelivered. That is decided only later, so its unique key must not
  * be released yet.
@@ -68,12 +66,15 @@ export class UniqueGate {
     this.#calls = new IdempotentCalls({ redis, keys: broker.keys, logger, instance, closed: signal });
     this.#holders = new HeldKeys(channel, broker.keys);
     channel.reconciler.add(this.#holders);
-    void periodic(
-      SWEEP_SECONDS,
-      signal,
-      () => this.#uniques.sweep(!channel.canTrustLeases),
-      (error) => logger.debug('Keys of unique tasks could not be swept', { error }),
-    );
+  }
+
+  /** Aborted only when the worker's last task has stopped. */
+  get closed(): AbortSignal {
+    return this.#closed.signal;
+  }
+
+  sweep(): Promise<unknown> {
+    return this.#uniques.sweep(!this.#parts.channel.canTrustLeases);
   }
 
   close(): void {

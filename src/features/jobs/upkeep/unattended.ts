@@ -12,6 +12,7 @@ import type { Config } from '../../../config/config.ts';
 import type { Logger } from '../../../log.ts';
 import { waitsOf } from '../../../protocol/waits.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
+import { takeTurn } from '../../../redis/base/turn.ts';
 import { periodic } from '../../../util/async/periodic.ts';
 import { fieldsWithEndedCalls } from '../store/journal/ended-calls.ts';
 import { statesWhileWaiting } from '../store/journal/ended-waits.ts';
@@ -88,11 +89,8 @@ export function serveUnattended(ports: Ports, signal: AbortSignal): Promise<void
   };
 
   const round = async (): Promise<void> => {
-    for (const queue of await places.unattendedQueues()) {
-      const marker = keys.awaitedSweep(queue);
-      if ((await broker.command('SET', marker, '1', 'PX', Math.floor(seconds * 850), 'NX')) !== null)
-        await serve(queue);
-    }
+    for (const queue of await places.unattendedQueues())
+      if (await takeTurn(broker, keys.awaitedSweep(queue), seconds * 850)) await serve(queue);
   };
   return periodic(seconds, signal, round, (error) =>
     logger.debug('The suspended tasks of queues without a worker could not be checked', { error }),

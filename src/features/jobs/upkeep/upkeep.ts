@@ -6,7 +6,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Config } from '../../../config/config.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
-import { periodic } from '../../../util/async/periodic.ts';
+import { takeTurn } from '../../../redis/base/turn.ts';
+import { nowAndPeriodic } from '../../../util/async/periodic.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
 import { lastSuccessor } from '../store/resumes/current-job.ts';
 import { VALUE_COUNT } from '../store/format/journal-fields.ts';
@@ -18,7 +19,7 @@ import { KeptJobs, type KeptJob } from './lifetime.ts';
 import { LostJobs, messageLoss, needsMessage, type LostJobsPorts } from './lost-jobs.ts';
 import { Renewals } from './renewals.ts';
 
-interface UpkeepPorts extends LostJobsPorts {
+export interface UpkeepPorts extends LostJobsPorts {
   readonly pythonLocks: JobLocks;
 }
 
@@ -81,8 +82,7 @@ export class Upkeep {
     const round = async (): Promise<void> => {
       if (await this.round(signal)) this.search(signal).catch(report);
     };
-    await round().catch(report);
-    await periodic(this.#roundMs / 1000, signal, round, report);
+    await nowAndPeriodic(this.#roundMs / 1000, signal, round, report);
   }
 
   /** Returns false, and does nothing, if there are no jobs or any process of this broker has just run a round. */
@@ -98,7 +98,7 @@ export class Upkeep {
     await this.#lost.identifyBroker();
     // A process with longer lifetimes must not hold up one that has to renew more often.
     const marker = keys.upkeep('turn', `${this.brokerId}:${this.#roundMs}`);
-    if ((await redis.command('SET', marker, '1', 'PX', Math.floor(this.#roundMs * 0.85), 'NX')) === null) return false;
+    if (!(await takeTurn(redis, marker, this.#roundMs * 0.85))) return false;
     const dueMs = Date.now() - this.#checkMs;
     await this.#adopt('unfinished', UNFINISHED, Math.min(this.#lifetimeMs / 4, MAX_ADOPTION_SECONDS * 1000), signal);
     // There may be very many, and a job that fails later has been adopted before.

@@ -4,7 +4,7 @@
  * states of all awaited tasks, hundreds at a time.
  */
 import { SuspendedMessages } from '../../../broker/places/suspended.ts';
-import { periodic } from '../../../util/async/periodic.ts';
+import { takeTurn } from '../../../redis/base/turn.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import { endOfTurn } from '../../../util/async/turns.ts';
@@ -12,9 +12,7 @@ import { fieldsWithEndedCalls } from '../store/journal/ended-calls.ts';
 
 type Ports = Pick<Parts, 'backend' | 'broker' | 'channel' | 'logger' | 'signal'>;
 
-const SWEEP_SECONDS = 20;
-/** How often a worker looks whether a sweep is due. */
-const SWEEP_CHECK_SECONDS = 5;
+const SWEEP_MS = 20_000;
 /**
  * Beyond these, the oldest calls are left to the sweep, so that a backlog does not delay a new job whose child is quick.
  * Redis publishes results, while other backends are polled.
@@ -43,17 +41,6 @@ export class CallWatcher {
 
   constructor(ports: Ports) {
     this.#ports = ports;
-  }
-
-  start(): void {
-    const { backend, logger, signal } = this.#ports;
-    if (!backend.isEnabled) return;
-    void periodic(
-      SWEEP_CHECK_SECONDS,
-      signal,
-      () => this.#sweepIfDue(),
-      (error) => logger.debug('The calls of suspended tasks could not be checked', { error }),
-    );
   }
 
   watch(
@@ -123,19 +110,17 @@ export class CallWatcher {
       );
   }
 
-  get #messages(): SuspendedMessages {
-    return new SuspendedMessages(this.#ports.channel.redis, this.#ports.broker.keys);
-  }
-
-  async #sweepIfDue(): Promise<void> {
+  async sweepIfDue(): Promise<void> {
     const { broker, channel } = this.#ports;
     for (const [field, { dueMs }] of this.#watches) if (dueMs < Date.now()) this.forget(field);
     // This spares an idle worker the commands.
     if (!channel.hasParked) return;
-    for (const queue of channel.queues) {
-      const turn = await channel.redis.command('SET', broker.keys.awaitedSweep(queue), '1', 'EX', SWEEP_SECONDS, 'NX');
-      if (turn !== null) await this.#sweep(queue);
-    }
+    for (const queue of channel.queues)
+      if (await takeTurn(channel.redis, broker.keys.awaitedSweep(queue), SWEEP_MS)) await this.#sweep(queue);
+  }
+
+  get #messages(): SuspendedMessages {
+    return new SuspendedMessages(this.#ports.channel.redis, this.#ports.broker.keys);
   }
 
   async #sweep(queue: string): Promise<void> {
