@@ -1,7 +1,7 @@
 /**
  * Keeps a revoke in force for the messages that existed when it was made, however long they wait. The set of revoked
- * ids expires, so that an id can be used again. Celery's messages have no send time, so a search finds out which
- * messages a revoke meant. For each queue, a revoke is in one of these states:
+ * ids expires, so that an id can be used again. Celery's messages have no send time, so a search (revoke-search.ts)
+ * checks which messages a revoke meant. For each queue, a revoke is in one of these states:
  *
  *   state      in Redis                              applies to                       next
  *   unchecked  in `revoke-log`, above the queue's    each message of the queue that   checked, when a worker of the
@@ -22,16 +22,12 @@ import type { Envelope } from '../../protocol/envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
-import { OutageLog } from '../../util/async/outage-log.ts';
-import { sleep } from '../../util/async/sleep.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { LimitedSet } from '../../util/values/limited-set.ts';
 import { sentAtMs } from '../base/delivery-tag.ts';
 import type { BrokerKeys } from '../base/keys.ts';
-import { PLACES } from '../places/place-names.ts';
-import { isDeferred, type PlaceSettings } from '../places/place.ts';
-import { base64Forms, literalPartOf, Places } from '../places/places.ts';
-import { MAX_TERMS, queueGroup } from './revoke-search.ts';
+import type { Found, PlaceSettings } from '../places/place.ts';
+import { base64Forms, literalPartOf } from '../places/places.ts';
 import { isUncheckedFor, logMembersOf, searchNameOf, tagOf, type RevokedSettings } from './revoked-store.ts';
 
 export interface QueuedRevokesOptions {
@@ -39,12 +35,21 @@ export interface QueuedRevokesOptions {
   readonly settings: PlaceSettings;
   readonly config: Omit<RevokedSettings, 'celeriacRevokedStore'>;
   readonly logger: Logger;
-  /** Stops the searches when aborted. */
-  readonly signal: AbortSignal;
   /** Returns the queues that the worker consumes, including paused ones. */
   readonly queues: () => readonly string[];
-  /** Called with the ids of revoked messages that wait for an ETA or a limit, so that they are discarded now. */
-  readonly foundDeferred: (ids: readonly string[]) => void;
+  /** Starts a search, which calls `nextCheck`. */
+  readonly search: () => void;
+}
+
+/** Collects the messages to which the unchecked revokes apply. */
+export interface Check {
+  /** Each of those messages contains one of these strings. */
+  readonly terms: readonly string[];
+  /** A revoke must be checked well before it expires, or it would apply to messages that are sent after that. */
+  readonly maxDelayMs: number;
+  readonly note: (message: Found) => void;
+  /** Marks the queues as checked. Call it only after a complete search. */
+  readonly save: () => Promise<void>;
 }
 
 /** Positions are scores in `revoke-log`: Redis' time in microseconds, strictly increasing. */
@@ -55,14 +60,7 @@ interface Unchecked {
   readonly checks: ReadonlyMap<string, number>;
 }
 
-/** The lock of a search. It is renewed after each page. */
-const LOCK_MS = 10_000;
-/** The pause after a search is this multiple of its duration, so searches take at most 1% of Redis' time. */
-const COOLDOWN_FACTOR = 100;
-const MIN_COOLDOWN_MS = 200;
-const RETRY_MS = 2000;
 const CHUNK = 1000;
-const LIVE_PLACES = PLACES.filter((place) => place !== 'dead-letter');
 
 /** Precedes the tag of a message in `revoked-messages` if only a later task of its canvas is revoked. */
 const BEFORE = 'before:';
@@ -91,7 +89,6 @@ const SAVE = defineScript({
 
 export class QueuedRevokes {
   readonly #options: QueuedRevokesOptions;
-  readonly #outageLog: OutageLog;
   readonly #tags: LimitedSet;
   #tagsReadUpTo = 0;
   #unchecked: Unchecked = { revokes: new Map(), checks: new Map() };
@@ -102,15 +99,11 @@ export class QueuedRevokes {
   readonly #unread = new Map<string, number>();
   #reads = 0;
   readonly #adding = new Set<string>();
-  #isSearching = false;
-  /** True if Redis may have revokes that this worker has not read. */
-  #isStale = false;
   /** The time of the latest revoke that this worker knows of, in Unix milliseconds. */
   #latestMs = 0;
 
   constructor(options: QueuedRevokesOptions) {
     this.#options = options;
-    this.#outageLog = new OutageLog(options.logger);
     this.#tags = new LimitedSet(options.config.workerRevokesMax, Infinity, () => 0);
   }
 
@@ -159,19 +152,19 @@ export class QueuedRevokes {
     return revokeMarginMs(this.#options.config.workerRevokeExpires);
   }
 
-  /** Call this after new revokes have been stored. @param ids - the task ids among them. */
+  /** Call this after new revokes have been stored, and then start a search. @param ids - the task ids among them. */
   stored(ids: readonly string[]): void {
     for (const id of ids) this.#unread.set(id, this.#reads);
     this.#latestMs = Math.max(this.#latestMs, Date.now());
-    this.#searchInBackground();
   }
 
   /** Reads the state from Redis. This must be done before the worker takes a message. */
   async load(): Promise<void> {
+    let isChecked = false;
     try {
-      await this.#read();
+      isChecked = (await this.#read()).revokes.size === 0;
     } finally {
-      this.#searchInBackground();
+      if (!isChecked) this.#options.search();
     }
   }
 
@@ -179,16 +172,42 @@ export class QueuedRevokes {
   async addQueue(queue: string, consume: () => Promise<void>): Promise<void> {
     this.#adding.add(queue);
     try {
-      await this.load();
+      await this.#read();
       await consume();
     } finally {
       this.#adding.delete(queue);
     }
+    if (this.#unchecked.revokes.size > 0) this.#options.search();
   }
 
-  async #read(): Promise<Unchecked> {
+  /** Reads the state from Redis. Returns a check of these queues, or undefined if all revokes are checked. */
+  async nextCheck(queues: readonly string[]): Promise<Check | undefined> {
+    const { redis, settings, config } = this.#options;
+    const unchecked = await this.#read(queues);
+    const upTo = [...unchecked.revokes.values()].at(-1);
+    if (upTo === undefined) return undefined;
+    const names = Array.from(unchecked.revokes.keys(), (member) => literalPartOf(searchNameOf(member)));
+    const found = new Set<string>();
+    return {
+      terms: names.flatMap((name) => [name, ...base64Forms(name)]),
+      maxDelayMs: (config.workerRevokeExpires * 1000) / 4,
+      note: ({ taskId, envelope, queue }) => {
+        if (tagOf(envelope) === '') return;
+        if (this.#leadsToRevoked(unchecked, envelope, queue)) found.add(BEFORE + tagOf(envelope));
+        if (this.#matches(unchecked, taskId, envelope, queue)) found.add(tagOf(envelope));
+      },
+      save: async () => {
+        const tags = [...found];
+        for (let at = 0; at < tags.length; at += CHUNK)
+          await SAVE.run(redis, settings.keys, config.workerRevokesMax, tags.slice(at, at + CHUNK), 0, []);
+        await SAVE.run(redis, settings.keys, config.workerRevokesMax, [], upTo, queues);
+      },
+    };
+  }
+
+  async #read(searched: readonly string[] = []): Promise<Unchecked> {
     const { redis, settings } = this.#options;
-    const queues = [...new Set([...this.#options.queues(), ...this.#adding])];
+    const queues = [...new Set([...this.#options.queues(), ...this.#adding, ...searched])];
     const number = (this.#reads += 1);
     const { checks, revokes, tags } = await READ.run(redis, settings.keys, this.#tagsReadUpTo, queues);
     for (const { tag, position } of tags) {
@@ -215,93 +234,6 @@ export class QueuedRevokes {
   #leadsToRevoked({ revokes, checks }: Unchecked, envelope: Envelope, queue: string): boolean {
     if (revokes.size === 0 || sentAtMs(tagOf(envelope)) !== null) return false;
     return laterIdsOf(envelope).some((id) => (revokes.get(id) ?? 0) > (checks.get(queue) ?? 0));
-  }
-
-  #searchInBackground(): void {
-    this.#isStale = true;
-    if (!this.#isSearching) void this.#searchAll();
-  }
-
-  /** Searches, or waits for another worker's search, until all revokes are checked. Never rejects. */
-  async #searchAll(): Promise<void> {
-    const { signal } = this.#options;
-    this.#isSearching = true;
-    while (!signal.aborted && (this.#isStale || this.#unchecked.revokes.size > 0)) {
-      this.#isStale = false;
-      const pauseMs = await this.#advance().catch((error: unknown) => this.#failed(error));
-      if (pauseMs === 0)
-        this.#outageLog.recovered(
-          (seconds) => `Searching the queues for revoked tasks works again, after ${seconds} s`,
-        );
-      await sleep(pauseMs, signal);
-    }
-    this.#isSearching = false;
-  }
-
-  /** Returns the milliseconds until the next call: 0 if the revokes that it has read are checked. */
-  async #advance(): Promise<number> {
-    const { redis, settings, config } = this.#options;
-    const unchecked = await this.#read();
-    const queues = [...unchecked.checks.keys()];
-    if (unchecked.revokes.size === 0) return 0;
-    const lock = settings.keys.revokeSearch(queueGroup(queues), 'check');
-    if ((await redis.command('SET', lock, 1, 'NX', 'PX', LOCK_MS)) === null)
-      return Math.max(MIN_COOLDOWN_MS, Math.min(this.#maxCooldownMs, Number(await redis.command('PTTL', lock))));
-    const since = performance.now();
-    const tags = await this.#search(unchecked, queues, lock);
-    for (let at = 0; at < tags.length; at += CHUNK)
-      await SAVE.run(redis, settings.keys, config.workerRevokesMax, tags.slice(at, at + CHUNK), 0, []);
-    await SAVE.run(
-      redis,
-      settings.keys,
-      config.workerRevokesMax,
-      [],
-      [...unchecked.revokes.values()].at(-1) ?? 0,
-      queues,
-    );
-    const cooldownMs = Math.min(this.#maxCooldownMs, (performance.now() - since) * COOLDOWN_FACTOR);
-    await redis.command('PEXPIRE', lock, Math.ceil(Math.max(MIN_COOLDOWN_MS, cooldownMs)));
-    return 0;
-  }
-
-  /** A revoke must be checked well before it expires, or it would apply to messages that are sent after that. */
-  get #maxCooldownMs(): number {
-    return (this.#options.config.workerRevokeExpires * 1000) / 4;
-  }
-
-  /** Returns the delivery tags of the messages that the revokes apply to. */
-  async #search(unchecked: Unchecked, queues: readonly string[], lock: string): Promise<string[]> {
-    const { redis, settings, signal } = this.#options;
-    const names = Array.from(unchecked.revokes.keys(), (member) => literalPartOf(searchNameOf(member)));
-    const terms = new Set(names.flatMap((name) => [name, ...base64Forms(name)]));
-    const onProgress = (): void => {
-      signal.throwIfAborted();
-      redis.command('PEXPIRE', lock, LOCK_MS).catch(() => undefined);
-    };
-    const filter = { queues, onProgress, ...(terms.size > MAX_TERMS ? {} : { containing: [...terms] }) };
-    const tags = new Set<string>();
-    const deferred = new Set<string>();
-    // A search follows the way of a message, so it can miss one that is requeued meanwhile. Hence `unacked` is also
-    // searched before the lists.
-    for (const places of [['held', 'parked', 'limited'] as const, LIVE_PLACES]) {
-      for await (const { taskId, envelope, queue, place } of new Places(redis, settings).scan({ ...filter, places })) {
-        if (this.#leadsToRevoked(unchecked, envelope, queue)) tags.add(BEFORE + tagOf(envelope));
-        if (!this.#matches(unchecked, taskId, envelope, queue)) continue;
-        tags.add(tagOf(envelope));
-        if (isDeferred(place) && taskId !== null) deferred.add(taskId);
-      }
-    }
-    this.#options.foundDeferred([...deferred]);
-    for (const untagged of ['', BEFORE]) tags.delete(untagged);
-    return [...tags];
-  }
-
-  #failed(error: unknown): number {
-    const reason = errorMessage(error);
-    if (!this.#options.signal.aborted)
-      this.#outageLog.failed(reason, `Cannot search the queues for revoked tasks: ${reason}`);
-    this.#isStale = true;
-    return RETRY_MS;
   }
 }
 

@@ -36,6 +36,7 @@ export class RevokedMessages implements WorkerFeature {
       logger,
       signal,
       queues: () => (channel.isConsuming ? channel.queues : null),
+      nextCheck: async (queues) => ports.state.queuedRevokes?.nextCheck(queues),
       isRevoked: (message) => this.#isRevoked(message),
       // The search has found revoked messages that wait in Redis. Deliver them to this worker now, so that its normal
       // check on arrival discards them.
@@ -44,12 +45,11 @@ export class RevokedMessages implements WorkerFeature {
   }
 
   /**
-   * Discards or marks the messages that match a new revoke.
+   * Discards or marks the messages that match a new revoke, and starts the search for those in Redis.
    *
    * @param names - the task IDs or stamp names that were just marked as revoked in `WorkerState`.
    */
   end(names: readonly string[]): void {
-    if (names.length === 0) return;
     const { state, rateLimits, coreGates, channel } = this.#ports;
     const isRevoked = ({ headers }: Request): boolean => state.isRevoked(headers);
     for (const request of [...state.reserved, ...state.starting, ...state.active])

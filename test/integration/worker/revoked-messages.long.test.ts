@@ -1,10 +1,13 @@
 /** A revoke removes the message wherever it waits, so the task stays revoked after workers have forgotten its id. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { SEARCH_UNACKED } from '../../../src/broker/places/scripts.ts';
 import { Celeriac, chord } from '../../../src/index.ts';
+import { entryText } from '../../../src/protocol/redelivery.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import type { Worker } from '../../../src/app/worker.ts';
-import { testPort } from '../../support/channel.ts';
+import { envelope, testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
+import { calls, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
@@ -28,8 +31,8 @@ afterEach(() => {
   release.resolve(undefined);
 });
 
-async function start(): Promise<Worker> {
-  const app = new Celeriac('test', { brokerUrl: url, resultBackend: url });
+async function start(brokerUrl = url): Promise<Worker> {
+  const app = new Celeriac('test', { brokerUrl, resultBackend: url });
   app.configure({ logger: keepingLogger() });
   const run = (name: unknown): Promise<undefined> => {
     ran.push(name);
@@ -107,6 +110,32 @@ test('revoking a delayed chord header task on two workers fails the chord, and l
   await until('the search to end', async () => {
     return ((await redis.command('KEYS', 'celeriac:revoke-search:*')) as string[]).length === 0;
   });
+});
+
+test.each([1, 3])('one revoke costs one pass over 3,000 delayed tasks, with %d worker(s)', async (count) => {
+  const tags = Array.from({ length: 3000 }, (_, i) => `tag-${i}`);
+  const entryOf = (tag: string): string =>
+    entryText(envelope({ headers: { task: 'plain', id: `id of ${tag}.` } }, { delivery_tag: tag }), 'celery');
+  await redis.command('HSET', 'unacked', ...tags.flatMap((tag) => [tag, entryOf(tag)]));
+  for (const set of ['unacked_index', 'celeriac:parked:celery'])
+    await redis.command('ZADD', set, ...tags.flatMap((tag) => [9e9, tag]));
+  await redis.command('SCRIPT', 'LOAD', SEARCH_UNACKED.lua);
+  const proxy = await Proxy.start(url);
+  let passes = 0;
+  // This matcher only observes. The first page of a pass has an empty cursor.
+  proxy.fail((command) => calls(SEARCH_UNACKED)(command) && command[5] === '' && (passes += 1) < 0);
+  await Promise.all(Array.from({ length: count }, () => start(proxy.url)));
+  const { id } = await client.sendTask('plain', { countdown: A_WEEK });
+  await until('it to be parked', async () => (await redis.command('ZCARD', 'celeriac:parked:celery')) === 3001);
+  await revoke(id);
+  await untilInUnacked(3000);
+  await until('the searches to end', async () => {
+    const [, last] = (await redis.command('ZRANGE', 'celeriac:revoke-log', -1, -1, 'WITHSCORES')) as string[];
+    const keys = (await redis.command('KEYS', 'celeriac:revoke-search:*')) as string[];
+    const checked = await redis.command('ZSCORE', 'celeriac:revoke-checks', 'celery');
+    return checked === last && keys.every((key) => key.endsWith(':check'));
+  });
+  expect(passes).toBe(1);
 });
 
 test('revokeByStampedHeaders discards only the delayed tasks with a matching stamp', async () => {
