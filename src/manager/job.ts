@@ -195,15 +195,6 @@ export function indexEntryOf(job: Job): IndexEntry {
   };
 }
 
-/**
- * True if the job is canceled but its dependent tasks (such as its chain or chord) have not been notified. This happens
- * if the manager or the worker crashed first.
- */
-export function isHalfCancelled(job: Job, { record }: StoredJob): boolean {
-  if (job.status !== 'cancelled' || record?.resumedAs != null) return false;
-  return job.state === PAUSED || record?.shelvedAt != null || job.isLostStopping;
-}
-
 /** Returns a notice if the job that a cancel has returned had ended before it. */
 export function lateCancelNotice({ jobId, status }: Job): string | undefined {
   if (status === 'cancelled') return undefined;

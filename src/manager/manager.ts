@@ -10,8 +10,9 @@
 import { randomUUID } from 'node:crypto';
 import { checkNames, checkOptions } from '../canvas/call-checks.ts';
 import type { Backend } from '../backend/backend.ts';
-import { brokerSettings } from '../broker/base/settings.ts';
-import type { Celeriac } from '../app/app.ts';
+import { FEATURES, type Celeriac } from '../app/app.ts';
+import { followCancelled } from '../canvas/follow-ups/cancelled.ts';
+import { localRuntime } from '../client/local-runtime.ts';
 import type { ApplyOptions, Task } from '../client/task.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { InputError, JobConflictError, JobNotFoundError } from '../errors.ts';
@@ -23,17 +24,16 @@ import { forgetJob } from '../features/jobs/store/lifecycle/forget.ts';
 import { FINAL_STATUSES } from '../features/jobs/store/format/status.ts';
 import { canvasWarnings } from '../features/jobs/store/resumes/succession.ts';
 import type { JobStore, StoredJob } from '../features/jobs/store/access/store.ts';
+import { Reconciler, type ReconcilePorts } from '../features/jobs/upkeep/reconcile.ts';
 import { loadsAsText } from '../protocol/serializers/json.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { JobArchive } from './archive.ts';
 import { createJob, type CreateJobOptions } from './creation.ts';
-import { JobFinalizer } from './endings.ts';
 import { jobEvents } from './events.ts';
 import { JobSender } from './job-sender.ts';
 import { isJobId, type Job } from './job.ts';
 import { JobList, QUERY_FIELDS, type JobPage, type JobQuery } from './list.ts';
 import { runJobLoops } from './loops.ts';
-import { Members } from '../features/jobs/store/access/members.ts';
 import { outlastingOutage, unlessUnreachable } from './outages.ts';
 import { JobReader, type FollowedJob } from './reader.ts';
 import { Repair } from './repair.ts';
@@ -403,29 +403,16 @@ export class JobManager {
   async #openNow(): Promise<Components> {
     const { app } = this;
     const backend = await app.backend();
-    const { keys } = brokerSettings(app.config, 'write');
     const store = await requireJobStore(app);
-    const reader = new JobReader({
-      store,
-      backend,
-      members: new Members(app.broker, keys, app.config.celeriacLeaseSeconds),
-    });
-    const finalizer = new JobFinalizer({ app, store, backend });
+    const shared = reconcilePorts(app, store, backend);
+    const reconciler = new Reconciler(shared);
+    const reader = new JobReader({ store, backend, members: reconciler.members });
     const sender = new JobSender(app, store);
-    const shared = {
-      store,
-      backend,
-      broker: app.broker,
-      config: app.config,
-      logger: app.logger,
-      follow: finalizer.follow,
-      pythonLocks: PythonLockServers.of(app),
-    };
     const repair: Repair = new Repair({
       loops: (signal) => runJobLoops(shared, repair, signal),
       store,
       reader,
-      finalizer,
+      reconciler,
       backend,
       logger: app.logger,
       ensureSent: (id) => sender.ensureSent(id),
@@ -434,10 +421,17 @@ export class JobManager {
     const list = new JobList({ store, reader, repair });
     const find = (id: string): Promise<Job | null> => outlastingOutage(() => this.findJob(id));
     const resumption = new Resumption({ app, store, backend, reader, sender, find });
-    const stopping = new Stopping({ app, store, reader, finalizer, getJob: (id) => this.#getInChange(id) });
+    const stopping = new Stopping({ app, store, reader, reconciler, getJob: (id) => this.#getInChange(id) });
     const archive = new JobArchive({ store, backend, reader, repair });
     return { backend, store, reader, list, repair, sender, resumption, stopping, archive };
   }
+}
+
+export function reconcilePorts(app: Celeriac, store: JobStore, backend: Backend): ReconcilePorts {
+  const { broker, config, logger } = app;
+  const follow: ReconcilePorts['follow'] = (task, exception, state) =>
+    followCancelled(task, exception, { app, backend, logger, runtime: localRuntime(app, FEATURES) }, state);
+  return { store, backend, broker, config, logger, follow, pythonLocks: PythonLockServers.of(app) };
 }
 
 function isClosing({ record }: StoredJob): boolean {

@@ -11,9 +11,9 @@ import { isCancelled } from '../features/jobs/store/format/meta.ts';
 import { FIELD } from '../features/jobs/store/format/record.ts';
 import { FINAL_STATUSES, PAUSED } from '../features/jobs/store/format/status.ts';
 import { lastSuccessor } from '../features/jobs/store/resumes/current-job.ts';
+import type { Reconciler } from '../features/jobs/upkeep/reconcile.ts';
 import { pause } from '../util/async/sleep.ts';
-import type { JobFinalizer } from './endings.ts';
-import { isHalfCancelled, type Job } from './job.ts';
+import type { Job } from './job.ts';
 import { indexJobs } from './python-resumes.ts';
 import type { Inspection, JobReader } from './reader.ts';
 import { conflict } from './resumption.ts';
@@ -22,7 +22,7 @@ export interface StoppingPorts {
   readonly app: Celeriac;
   readonly store: JobStore;
   readonly reader: JobReader;
-  readonly finalizer: JobFinalizer;
+  readonly reconciler: Reconciler;
   readonly getJob: (id: string) => Promise<Job>;
 }
 
@@ -85,14 +85,14 @@ export class Stopping {
   }
 
   async #cancelSuccessor({ job, stored }: Existing, nextId: string): Promise<Job> {
-    const { store, reader, finalizer, getJob } = this.#ports;
+    const { store, reader, reconciler, getJob } = this.#ports;
     const { jobId: id, status } = job;
     if ((await reader.inspect(nextId)).job === null) {
       // The successor does not exist. It may be named and about to be created, and is then cancelled so that it cannot
       // start. If the old job has failed and the successor has no progress, it has expired instead.
       const isComing = status !== 'failed' || (await store.hasProgress(nextId));
       if (isComing) await store.cancel(nextId).then(() => store.revokeChildren(nextId));
-      if (status !== 'failed') await finalizer.cancelStopped(id);
+      if (status !== 'failed') await reconciler.finishIdleCancel(id);
       return getJob(id);
     }
     const next = await this.cancel(nextId);
@@ -109,14 +109,14 @@ export class Stopping {
   }
 
   /** Completes a cancel that has just been written. If this process dies first, unfinished.ts does that. */
-  async #stop({ job, stored }: Existing): Promise<Job> {
-    const { finalizer, getJob } = this.#ports;
+  async #stop(found: Existing): Promise<Job> {
+    const { store, reconciler, getJob } = this.#ports;
+    const { job } = found;
     const { jobId: id } = job;
     // If a manager has died in a resume, the successor was never sent. No worker would notify the chain and chord that
     // it has inherited, so it is ended here.
     const isUnsent = !job.isSent && job.originalJobId !== null && job.startedAt === null;
-    const hasNoMessage = isUnsent || stored.record?.shelvedAt != null || job.state === PAUSED || job.isLostStopping;
-    await (hasNoMessage ? finalizer.cancelStopped(id) : finalizer.terminate(id));
+    await (isUnsent || hasNoMessage(found) ? reconciler.finishIdleCancel(id) : store.terminate(id));
     const cancelled = await getJob(id);
     await indexJobs(this.#ports, [cancelled]);
     return cancelled;
@@ -127,8 +127,13 @@ function isEnding({ job, fields }: Existing): boolean {
   return job.worker !== null && fields.has(FIELD.endMark);
 }
 
+function hasNoMessage({ job, stored }: Existing): boolean {
+  return stored.record?.shelvedAt != null || job.state === PAUSED || job.isLostStopping;
+}
+
 /** Returns false for a job that is only revoked, whose run has yet to stop, or whose cancel was interrupted. */
-function isCancelComplete({ job, stored }: Existing): boolean {
-  const hasEnded = stored.record?.hasEnded === true || stored.meta?.completed_at != null;
-  return hasEnded && !isHalfCancelled(job, stored);
+function isCancelComplete(found: Existing): boolean {
+  const { record, meta } = found.stored;
+  const hasEnded = record?.hasEnded === true || meta?.completed_at != null;
+  return hasEnded && (record?.resumedAs != null || !hasNoMessage(found));
 }

@@ -7,7 +7,6 @@ import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { Backend } from '../../../src/backend/backend.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { closeJob } from '../../../src/features/jobs/store/lifecycle/ending.ts';
 import { CANCEL, RESUME } from '../../../src/features/jobs/store/access/action-scripts.ts';
 import type { JobStore } from '../../../src/features/jobs/store/access/store.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -91,7 +90,7 @@ test('two managers that both resume or both restart a paused job get the same ne
   const end = { status: 'completed', startedAt: null, completedAt: new Date().toISOString() } as const;
   for (const id of [anew, restarted]) {
     await backend.store({ taskId: id, state: 'SUCCESS', result: 3, traceback: null, children: [] });
-    await closeJob(store, id, end);
+    await store.transitions.end(id, end);
   }
   expect(await other.restartJob(restarted)).toBe(anew);
   await store.transitions.changeMeta(anew, (meta) => ({ ...meta, created_at: '2026-01-01T00:00:00+00:00' }));
@@ -152,7 +151,7 @@ test("a resumed job that is paused before it starts keeps the original job's che
 test('a completed job stays completed if a Python manager later writes its status as pending', async () => {
   const id = await manager.createJob('t.add', { args: [1, 2], jobType: 'quick' });
   const completedAt = '2026-01-02T03:04:05.000000+00:00';
-  await closeJob(store, id, { status: 'completed', startedAt: null, completedAt });
+  await store.transitions.end(id, { status: 'completed', startedAt: null, completedAt });
   const late = { task_name: 't.add', created_at: '2026-01-02T03:04:05.5', status: 'pending', job_type: 'quick' };
   await port.command('SET', store.keys.meta(id), JSON.stringify(late));
   expect(await manager.getJob(id)).toMatchObject({ status: 'completed', completedAt });
@@ -199,7 +198,7 @@ test('forgetting a job while its worker records its completion leaves no keys be
   const forgetting = manager.forgetJob(id);
   await until('it to wait for the worker', () => looks > 1);
   const ending = { status: 'completed', startedAt: null, completedAt: new Date().toISOString() } as const;
-  await closeJob(store, id, ending);
+  await store.transitions.end(id, ending);
   await forgetting;
   expect(await port.command('KEYS', `*${id}*`)).toEqual([]);
 });
@@ -267,7 +266,7 @@ test('a job that fails during a cancel stays failed, also in lists and after its
     const job = await inspect(asked);
     const error = { exc_type: 'ValueError', exc_message: ['no'], exc_module: 'builtins' };
     await backend.store({ taskId: id, state: 'FAILURE', result: error, traceback: null, children: [] });
-    await closeJob(store, id, { status: 'failed', startedAt: null, completedAt: new Date().toISOString() });
+    await store.transitions.end(id, { status: 'failed', startedAt: null, completedAt: new Date().toISOString() });
     return job;
   };
   expect(await other.cancelJob(id)).toMatchObject({ status: 'failed', error: { type: 'ValueError' } });
@@ -304,7 +303,7 @@ test('a resumed job gets the status of its new job even if the result of that jo
   for (const status of ['completed', 'cancelled', 'failed'] as const) {
     const id = await pausedJob({ last: 3 });
     const next = await manager.resumeJob(id);
-    await closeJob(store, next, { status, startedAt: null, completedAt: new Date().toISOString() });
+    await store.transitions.end(next, { status, startedAt: null, completedAt: new Date().toISOString() });
     ids.push(id);
   }
   await manager.start();

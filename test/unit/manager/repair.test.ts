@@ -22,7 +22,7 @@ function repairOf(pending: readonly string[], ensureSent: (id: string) => Promis
   const reader = {
     many: async (ids: readonly string[]) => ids.map((jobId) => ({ jobId, status: 'pending', isSent: false })),
   };
-  const ports = { store, reader, finalizer: {}, ensureSent, logger: keepingLogger(lines) } as unknown as RepairPorts;
+  const ports = { store, reader, ensureSent, logger: keepingLogger(lines) } as unknown as RepairPorts;
   return { repair: new Repair(ports), looked, lines };
 }
 

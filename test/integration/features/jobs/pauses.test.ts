@@ -6,7 +6,8 @@ import { DELETE_DETACHED, SEARCH_LIST } from '../../../../src/broker/places/scri
 import { CANCEL, FAIL, SHELVE } from '../../../../src/features/jobs/store/access/action-scripts.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, chain, JobManager, type TaskContext } from '../../../../src/index.ts';
-import { JobFinalizer } from '../../../../src/manager/endings.ts';
+import { Reconciler, type ReconcilePorts } from '../../../../src/features/jobs/upkeep/reconcile.ts';
+import { reconcilePorts } from '../../../../src/manager/manager.ts';
 import { messageOf } from '../../../../src/manager/sending.ts';
 import { entryText } from '../../../../src/protocol/redelivery.ts';
 import { WholeFloat } from '../../../../src/protocol/values/python-number.ts';
@@ -49,9 +50,9 @@ const command = (...words: [string, ...string[]]) => manager.app.broker.command(
 const create = () => manager.createJob('import', { jobId: ID, args: ['a.csv'] });
 const isShelved = () => until('the pause', async () => (await command('HEXISTS', keys.record(ID), 'held_at')) === 1);
 
-async function finalizer(): Promise<JobFinalizer> {
-  const { app } = manager;
-  return new JobFinalizer({ app, store: (await manager.parts()).store, backend: await app.backend() });
+async function ports(): Promise<ReconcilePorts> {
+  const { store, backend } = await manager.parts();
+  return reconcilePorts(manager.app, store, backend);
 }
 
 async function pauseItself(task: TaskContext): Promise<void> {
@@ -239,7 +240,7 @@ describe('a purge of a paused job that has its message', () => {
     const ending = proxy.hold('reply', calls(FAIL));
     const purging = purger.control.purge();
     const held = await ending;
-    await checkTwice(manager.app, 48, (await finalizer()).follow);
+    await checkTwice(manager.app, 48, (await ports()).follow);
     expect(await Promise.all([ID, id, 'rest'].map((each) => manager.app.asyncResult(each).state()))).toEqual([
       'FAILURE',
       'FAILURE',
@@ -270,7 +271,7 @@ describe.each(['stored', 'only in the queue'])(
       const purging = purger.control.purge();
       const held = await ending;
       if (by === 'manager') await manager.start();
-      else await checkTwice(manager.app, 0, (await finalizer()).follow);
+      else await checkTwice(manager.app, 0, (await ports()).follow);
       await until('the end', async () => (await command('HGET', keys.record(ID), 'ended_as')) === 'cancelled');
       for (const id of [ID, 'rest'])
         await expect(manager.app.asyncResult(id).get({ timeout: 5 })).rejects.toThrow('purged');
@@ -515,7 +516,7 @@ describe("a job's pythonLock", () => {
       if (place === 'worker') await until('the release', async () => (await command('EXISTS', lock)) === 0);
       expect(await command('EXISTS', lock)).toBe(Number(stays));
       await command('SET', lock, 'of a later call');
-      await (await finalizer()).cancelStopped(ID);
+      await new Reconciler(await ports()).finishIdleCancel(ID);
       expect(await command('EXISTS', lock)).toBe(1);
     },
   );
