@@ -1,7 +1,8 @@
 /** Lists the background loops of a manager. Each function runs until the signal is aborted, and never rejects. */
 import type { Celeriac } from '../app/app.ts';
+import type { ReconcilePorts } from '../features/jobs/upkeep/reconcile.ts';
 import { serveUnattended } from '../features/jobs/upkeep/unattended.ts';
-import { Upkeep, type UpkeepPorts } from '../features/jobs/upkeep/upkeep.ts';
+import { Upkeep } from '../features/jobs/upkeep/upkeep.ts';
 import { nowAndPeriodic } from '../util/async/periodic.ts';
 import type { Repair } from './repair.ts';
 import type { Watcher } from './watching/watcher.ts';
@@ -11,7 +12,7 @@ const ENABLE_EVENTS_SECONDS = 5;
 const HISTORY_SECONDS = 5;
 
 /** The loops of `JobManager.start()`. */
-export function runJobLoops(ports: UpkeepPorts, repair: Repair, signal: AbortSignal): Promise<unknown> {
+export function runJobLoops(ports: ReconcilePorts, repair: Repair, signal: AbortSignal): Promise<unknown> {
   const report = (error: unknown): void => repair.logFailure(error);
   return Promise.all([
     // These two also run in workers, and derive their intervals from the lifetimes of jobs.

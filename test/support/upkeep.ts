@@ -2,7 +2,7 @@
 import { openJobStore } from '../../src/features/jobs/store/access/open-store.ts';
 import { FIELD } from '../../src/features/jobs/store/format/record.ts';
 import type { JobStore } from '../../src/features/jobs/store/access/store.ts';
-import type { IdleJobPorts } from '../../src/features/jobs/store/lifecycle/ending.ts';
+import type { FinishPorts } from '../../src/features/jobs/store/lifecycle/finish.ts';
 import { PythonLockServers } from '../../src/features/admission/unique/python-lock-servers.ts';
 import { Upkeep } from '../../src/features/jobs/upkeep/upkeep.ts';
 import type { Celeriac } from '../../src/index.ts';
@@ -11,7 +11,7 @@ import type { Celeriac } from '../../src/index.ts';
 export async function checkTwice(
   app: Celeriac,
   hours: number,
-  follow: IdleJobPorts['follow'] = async () => {},
+  follow: FinishPorts['follow'] = async () => {},
 ): Promise<void> {
   const store = (await openJobStore(app)) as JobStore;
   const { redis, keys } = store;

@@ -1,9 +1,10 @@
 /**
  * Checks the kept jobs (lifetime.ts). Workers and managers share the rounds, and each round takes the jobs that have waited
- * longest for their check. A check keeps or releases the job, renews what it needs (renewals.ts), and looks for its
- * message (lost-jobs.ts). A process may die at any point of a round, because the next check of each job does it all again.
+ * longest for their check. A check completes the job's end (reconcile.ts), or else keeps or releases it, renews what it needs
+ * (renewals.ts), and looks for its message (lost-jobs.ts). A process may die at any point of a round, because the next check of each job does it all again.
  */
-import { isDeepStrictEqual } from 'node:util';
+import { brokerSettings } from '../../../broker/base/settings.ts';
+import { RunRecords } from '../../../broker/leases/run-records.ts';
 import type { Config } from '../../../config/config.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 import { takeTurn } from '../../../redis/base/turn.ts';
@@ -11,17 +12,12 @@ import { nowAndPeriodic } from '../../../util/async/periodic.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
 import { lastSuccessor } from '../store/resumes/current-job.ts';
 import { VALUE_COUNT } from '../store/format/journal-fields.ts';
-import { readStatus, type JobStatus } from '../store/format/status.ts';
-import { finishIdleJob } from '../store/lifecycle/ending.ts';
-import { finishIdleCancel, type JobLocks } from '../store/lifecycle/idle-cancels.ts';
+import type { JobStatus } from '../store/format/status.ts';
 import { parseTimestamp } from '../store/access/store.ts';
 import { KeptJobs, type KeptJob } from './lifetime.ts';
-import { LostJobs, messageLoss, needsMessage, type LostJobsPorts } from './lost-jobs.ts';
+import { LostJobs, needsMessage } from './lost-jobs.ts';
+import { Reconciler, type ReconcilePorts } from './reconcile.ts';
 import { Renewals } from './renewals.ts';
-
-export interface UpkeepPorts extends LostJobsPorts {
-  readonly pythonLocks: JobLocks;
-}
 
 const MAX_ROUND_SECONDS = 60;
 const MIN_ROUND_SECONDS = 0.25;
@@ -50,8 +46,9 @@ export function roundSeconds(config: Config): number {
 }
 
 export class Upkeep {
-  readonly #ports: UpkeepPorts;
+  readonly #ports: ReconcilePorts;
   readonly #kept: KeptJobs;
+  readonly #reconciler: Reconciler;
   readonly #lost: LostJobs;
   readonly #lifetimeMs: number;
   readonly #roundMs: number;
@@ -59,10 +56,11 @@ export class Upkeep {
   readonly #checkMs: number;
   #searching: Promise<void> | undefined;
 
-  constructor(ports: UpkeepPorts) {
+  constructor(ports: ReconcilePorts) {
     this.#ports = ports;
     this.#kept = new KeptJobs(ports.store, ports.backend);
-    this.#lost = new LostJobs(ports, this.#kept);
+    this.#reconciler = new Reconciler(ports);
+    this.#lost = new LostJobs(ports, this.#kept, this.#reconciler);
     this.#lifetimeMs = shortestLifetime(ports.config) * 1000;
     this.#roundMs = roundSeconds(ports.config) * 1000;
     this.#checkMs = Math.ceil(Math.min(this.#lifetimeMs / 4, MAX_CHECK_SECONDS * 1000));
@@ -116,7 +114,16 @@ export class Upkeep {
       if (ids.length > 0) await this.#checkAll(await this.#kept.read(ids));
       if (ids.length < PAGE_SIZE) break;
     }
+    await this.#checkRunsOfDead();
     return true;
+  }
+
+  /** The canvas of a job that was lost with its worker must not wait until that job's check is due. */
+  async #checkRunsOfDead(): Promise<void> {
+    const { broker, config } = this.#ports;
+    const runs = await new RunRecords(broker, brokerSettings(config, 'write').keys).ofDead(0);
+    for (let from = 0; from < runs.length; from += PAGE_SIZE)
+      await this.#checkAll(await this.#kept.read(runs.slice(from, from + PAGE_SIZE).map(({ id }) => id)));
   }
 
   /**
@@ -169,6 +176,11 @@ export class Upkeep {
   /** Returns true if the job's keys must not expire. */
   async #check(job: KeptJob, renewals: Renewals): Promise<boolean> {
     const { id, record } = job;
+    // A run that has ended without an outcome still names its worker. Only the search can tell what has become of it.
+    if (record?.hasEnded === false && !record.isIgnored && !this.#lost.isForeign(job)) {
+      const repair = await this.#reconciler.reconcile(id);
+      if (repair !== null && repair !== 'index') return false;
+    }
     if (record?.resumedAs != null) {
       const successor = await this.#checkFormerId(job);
       if (successor === null) return false;
@@ -181,29 +193,11 @@ export class Upkeep {
       if (record.endedAs !== 'failed' || !(await renewals.addChildren(id))) await this.#kept.release(job);
       return false;
     }
-    if (await this.#finishIfInterrupted(job)) return false;
     if (!(await this.#isUnfinished(job))) {
       await this.#kept.release(job);
       return false;
     }
     await Promise.all([renewals.addChildren(id), renewals.addChords(job)]);
-    return true;
-  }
-
-  /** Ends a job without a message, if the process that has cancelled or purged it has died halfway. Returns true if it does. */
-  async #finishIfInterrupted(job: KeptJob): Promise<boolean> {
-    const { store, backend, pythonLocks } = this.#ports;
-    const { id, meta, record, further } = job;
-    const status = readStatus(meta?.status);
-    if (this.#lost.isForeign(job)) return false;
-    if (status === 'cancelled' && record?.shelvedAt != null) {
-      await finishIdleCancel(this.#ports, pythonLocks, id);
-      return true;
-    }
-    if (status !== 'failed') return false;
-    const [purged, task] = [messageLoss(id, 'was purged'), await backend.metas.read(id, further).catch(() => null)];
-    if (!isDeepStrictEqual(task?.result, purged.exception)) return false;
-    await finishIdleJob(this.#ports, id, await store.messageIfValid(id), purged);
     return true;
   }
 
@@ -229,7 +223,7 @@ export class Upkeep {
     const { store } = this.#ports;
     const { last, isSent } = await lastSuccessor(store, job);
     const { record } = last;
-    // A manager completes an interrupted resume of a paused job, and copies the outcome of a successor on a Python worker.
+    // A manager completes an interrupted resume of a paused job. A successor on a Python worker has a meta, but no record.
     const isComing = async (): Promise<boolean> =>
       ((!isSent || last.meta !== null) && job.record?.hasEnded === false) || store.hasProgress(last.id);
     if (record === null ? await isComing() : !record.hasEnded) {
