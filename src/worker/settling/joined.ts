@@ -34,10 +34,10 @@ export async function settleJoined(
   reportFailure(request, { exception, traceback, isExpected: true }, ports);
 }
 
-function storeCopy(request: Request, outcome: TaskMeta, ports: SettlementPorts): Promise<void> {
+async function storeCopy(request: Request, outcome: TaskMeta, ports: SettlementPorts): Promise<void> {
   const policy = {
     ignoreResult: request.ignoresResult,
     storeErrorsEvenIfIgnored: request.type.storeErrorsEvenIfIgnored,
   };
-  return mirrorOutcome(request, outcome, { ...ports, ids: shouldStore(outcome.status, policy) ? [request.id] : [] });
+  await mirrorOutcome(request, outcome, { ...ports, isStored: shouldStore(outcome.status, policy) });
 }

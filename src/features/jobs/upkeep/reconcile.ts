@@ -88,7 +88,7 @@ export class Reconciler {
       case 'finish cancel':
         return finish(ports, id, CANCELLED);
       case 'expire':
-        return endExpired(ports.store, id, endTime(job));
+        return endExpired(ports, id, endTime(job));
       case 'close':
         // The state expires before the job does, so the status is copied to the job's own keys.
         return finish(ports, id, storedOutcome(job), {

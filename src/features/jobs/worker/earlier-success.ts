@@ -6,9 +6,9 @@ import type { TaskMeta } from '../../../protocol/result-meta.ts';
 import { STARTED } from '../../../protocol/states.ts';
 import { parseTimestamp } from '../store/format/meta.ts';
 import type { Request } from '../../../worker/request/request.ts';
-import type { JobClosingPorts } from './job-closing.ts';
+import type { WorkerFinishPorts } from './finish-stored.ts';
 
-type Ports = Pick<JobClosingPorts, 'backend' | 'store'> & { readonly nodename: string };
+type Ports = Pick<WorkerFinishPorts, 'backend' | 'store'> & { readonly nodename: string };
 
 /** Replaces the success of an earlier call with STARTED. A worker that has taken over this call keeps its result. */
 export async function dropEarlierSuccess(

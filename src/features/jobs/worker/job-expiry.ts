@@ -1,26 +1,19 @@
 /** Applies the rule of ../store/lifecycle/expiry.ts to a worker's requests. */
 import { LONG_EXPIRED } from '../../../broker/places/reschedule.ts';
-import { TaskRevokedError } from '../../../errors.ts';
-import { toWireException } from '../../../protocol/exceptions.ts';
-import { REVOKED } from '../../../protocol/states.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { MessageRecord } from '../store/format/record.ts';
 import { nowIso, type JobStore, type StoredJob } from '../store/access/store.ts';
-import { canExpire, endExpired, isPastExpiry } from '../store/lifecycle/expiry.ts';
+import { canExpire, endExpired, EXPIRED, isPastExpiry } from '../store/lifecycle/expiry.ts';
 import { isLaterAttempt } from '../../../protocol/origin.ts';
-import type { JobClosingPorts } from './job-closing.ts';
+import type { WorkerFinishPorts } from './finish-stored.ts';
 import { untilWritten } from './until-written.ts';
 
 /** Ends the job of an expired message. Returns false if the job belongs to another call, whose state must stay. */
-export async function expireJob(
-  id: string,
-  message: MessageRecord,
-  { store, backend, signal }: JobClosingPorts,
-): Promise<boolean> {
-  const result = toWireException(new TaskRevokedError('expired'));
+export async function expireJob(id: string, message: MessageRecord, ports: WorkerFinishPorts): Promise<boolean> {
+  const { store, backend, signal } = ports;
   await store.storeMessage(id, message);
-  await backend.store({ taskId: id, state: REVOKED, result, traceback: null, children: [] }, { onlyIfWaiting: true });
-  await untilWritten(() => endExpired(store, id, nowIso()), signal);
+  await backend.store({ ...EXPIRED, taskId: id }, { onlyIfWaiting: true });
+  await untilWritten(() => endExpired(ports, id, nowIso()), signal);
   return !isPastExpiry((await store.readOne(id)).record);
 }
 

@@ -6,13 +6,13 @@ import { withTimeout } from '../../../util/async/with-timeout.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import { isEmptyCheckpoint } from '../store/format/checkpoint-format.ts';
 import { STEP_COUNT } from '../store/format/journal-fields.ts';
-import type { JobClosingPorts } from './job-closing.ts';
+import type { WorkerFinishPorts } from './finish-stored.ts';
 
 /** The answer only selects a log line, so it must not hold up the job. */
 const MAX_WAIT_MS = 2000;
 
 /** Resolves to the warning for a run that starts over, and never rejects. Returns undefined for a first run. */
-export function startOverWarning(request: Request, ports: JobClosingPorts): Promise<string | undefined> | undefined {
+export function startOverWarning(request: Request, ports: WorkerFinishPorts): Promise<string | undefined> | undefined {
   const { id, name, headers, kwargs, deliveryInfo } = request;
   const { originalJobId } = readJobMessage(headers.custom, kwargs);
   const isLater = deliveryInfo.redelivered || isLaterAttempt(headers, headers.custom);

@@ -5,16 +5,19 @@
  * Several calls may share an id, such as the ticks of a beat entry. So an expired message ends only a job that has never
  * started, and leaves its id free. The state that it stores says nothing about the job of another call.
  */
+import { TaskRevokedError } from '../../../../errors.ts';
 import { storedException } from '../../../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../../../protocol/result-meta.ts';
 import { REVOKED } from '../../../../protocol/states.ts';
 import type { JobRecord } from '../format/record.ts';
 import type { JobStore, StoredJob } from '../access/store.ts';
+import { failure, finish, type FinishPorts } from './finish.ts';
+
+export const EXPIRED = failure(new TaskRevokedError('expired'));
 
 /** Ends a job whose message has expired, unless another message has started or paused it. */
-export function endExpired(store: JobStore, id: string, completedAt: string): Promise<void> {
-  const ending = { status: 'cancelled', startedAt: null, completedAt, isExpired: true, ifCarrier: '' } as const;
-  return store.transitions.end(id, ending);
+export async function endExpired(ports: FinishPorts, id: string, completedAt: string): Promise<void> {
+  await finish(ports, id, EXPIRED, { isStored: true, formerIds: [], completedAt, isExpired: true, ifCarrier: '' });
 }
 
 /** Returns true for the state that a worker of either language stores for an expired message. */
