@@ -2,19 +2,26 @@
  * How a manager handles operations that were interrupted by a crash or are still in progress, and jobs that wait for
  * very long.
  */
-import { beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac, JobManager } from '../../../src/index.ts';
 import type { Backend } from '../../../src/backend/backend.ts';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { recordName } from '../../../src/broker/leases/run-records.ts';
 import { CANCEL, RESUME } from '../../../src/features/jobs/store/access/action-scripts.ts';
 import type { JobStore } from '../../../src/features/jobs/store/access/store.ts';
+import { CANCELLED } from '../../../src/features/jobs/store/lifecycle/finish.ts';
+import { series } from '../../../src/features/jobs/store/resumes/current-job.ts';
+import { Reconciler } from '../../../src/features/jobs/upkeep/reconcile.ts';
+import { Upkeep } from '../../../src/features/jobs/upkeep/upkeep.ts';
+import { reconcilePorts } from '../../../src/manager/manager.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { nameSuccessorOnly, shelve } from '../../support/job-writes.ts';
 import { calls, Proxy, pushes } from '../../support/proxy.ts';
 import { until } from '../../support/until.ts';
+import { checkTwice } from '../../support/upkeep.ts';
 
 const DAY = 86_400;
 
@@ -218,6 +225,73 @@ test('the manager revokes a running job whose canceller died before sending the 
   expect(await manager.getJob(id)).toMatchObject({ status: 'cancelled', state: 'REVOKED' });
   await manager.start();
   await until('the revoke', async () => (await port.command('ZSCORE', new BrokerKeys().revoked, id)) !== null);
+});
+
+describe('without a manager, the upkeep', () => {
+  const broker = new BrokerKeys();
+  const endOf = async (id: string) => (await store.readOne(id)).record?.endedAs;
+
+  /** Returns a job whose next check is not due yet. */
+  async function startedJob(instance: string): Promise<string> {
+    const id = await manager.createJob('t.add', { args: [1, 2] });
+    await store.setRecord(id, { instance, acksLate: false, startedAt: new Date().toISOString() });
+    await port.command('ZADD', store.keys.index('kept'), Date.now(), id);
+    return id;
+  }
+
+  test('revokes a running job whose canceller has died', async () => {
+    const id = await startedJob('worker');
+    await store.cancel(id);
+    await checkTwice(app, 0);
+    expect(await port.command('ZSCORE', broker.revoked, id)).not.toBeNull();
+    expect(await endOf(id)).toBeNull();
+  });
+
+  test('gives each former id the outcome that a Python worker has stored', async () => {
+    const first = await pausedJob({ last: 3 });
+    const second = await manager.resumeJob(first);
+    await shelve(store, second);
+    const last = await manager.resumeJob(second);
+    await backend.store({ taskId: last, state: 'SUCCESS', result: 3, traceback: null, children: [] });
+    await checkTwice(app, 0);
+    for (const id of [first, second, last]) {
+      expect(await endOf(id)).toBe('completed');
+      expect(await app.asyncResult(id).get()).toBe(3);
+    }
+  });
+
+  test("fails a job that was lost with its worker in the next round, and notifies the job's canvas", async () => {
+    const id = await startedJob('dead');
+    const name = recordName({ id, task: 't.add', queue: 'celery', startedAtMs: Date.now() }, 1);
+    await port.command('HSET', broker.runRecords('dead'), name, '');
+    await port.command('ZADD', broker.runners, '+inf', 'dead');
+    const notified = new Map<string, string>();
+    const ports = reconcilePorts(app, store, backend);
+    const upkeep = new Upkeep({ ...ports, follow: async (task, error) => void notified.set(task.id, error.exc_type) });
+    await until('the failure', async () => {
+      await store.delete(...((await port.command('KEYS', store.keys.upkeep('turn', '*'))) as string[]));
+      await upkeep.round(new AbortController().signal);
+      return (await endOf(id)) === 'failed';
+    });
+    expect(notified.get(id)).toBe('WorkerLostError');
+  });
+});
+
+test("the revoke of a started job ends it only once a Python manager's pause would have shown", async () => {
+  const id = await manager.createJob('t.add', { args: [1, 2] });
+  await store.setRecord(id, { startedAt: new Date().toISOString() });
+  const reconciler = new Reconciler(reconcilePorts(app, store, backend));
+  const revokedMs = Date.now();
+  await backend.store({ ...CANCELLED, taskId: id });
+  await until('the end', async () => (await reconciler.reconcile(id)) === 'close');
+  expect(Date.now() - revokedMs).toBeGreaterThanOrEqual(2000);
+});
+
+test('links that lead in a circle end a series of jobs', async () => {
+  const [first, second] = [randomUUID(), randomUUID()];
+  await store.setRecord(first, { resumedAs: second });
+  await store.setRecord(second, { resumedAs: first });
+  expect((await series(store, first)).map(({ id }) => id)).toEqual([first, second]);
 });
 
 test.each(['resumeJob', 'restartJob'] as const)(

@@ -12,7 +12,7 @@ import { nowAndPeriodic } from '../../../util/async/periodic.ts';
 import { errorMessage } from '../../../util/values/error-message.ts';
 import { lastSuccessor } from '../store/resumes/current-job.ts';
 import { VALUE_COUNT } from '../store/format/journal-fields.ts';
-import type { JobStatus } from '../store/format/status.ts';
+import { readStatus, type JobStatus } from '../store/format/status.ts';
 import { parseTimestamp } from '../store/access/store.ts';
 import { KeptJobs, type KeptJob } from './lifetime.ts';
 import { LostJobs, needsMessage } from './lost-jobs.ts';
@@ -175,9 +175,10 @@ export class Upkeep {
 
   /** Returns true if the job's keys must not expire. */
   async #check(job: KeptJob, renewals: Renewals): Promise<boolean> {
-    const { id, record } = job;
-    // A run that has ended without an outcome still names its worker. Only the search can tell what has become of it.
-    if (record?.hasEnded === false && !record.isIgnored && !this.#lost.isForeign(job)) {
+    const { id, record, meta } = job;
+    // A run that has replaced itself still names its worker, so the job would pass for lost once that has stopped.
+    const isReplaced = record?.isIgnored === true && readStatus(meta?.status) === 'running';
+    if (record?.hasEnded === false && !isReplaced && !this.#lost.isForeign(job)) {
       const repair = await this.#reconciler.reconcile(id);
       if (repair !== null && repair !== 'index') return false;
     }
