@@ -10,13 +10,13 @@ export function jobStopMessage(reason: Exclude<Shelving, 'runs on'>, { name, id 
       return sentences.taskPaused(name, id);
     case 'cancelled':
       return sentences.taskRevoked(name, id);
-    case 'copy':
+    case 'resumed':
       return `Task ${name}[${id}] continues under another id`;
   }
 }
 
-export function takenIdMessage(reason: 'cancelled' | 'copy', { name, id }: Request): string {
-  const job = `a job that was ${reason === 'copy' ? 'resumed' : 'cancelled'}`;
+export function takenIdMessage(reason: 'cancelled' | 'resumed', { name, id }: Request): string {
+  const job = `a job that was ${reason}`;
   return `Job ${name}[${id}] is discarded, because its id belongs to ${job}. Send it with a new id. For a recurring job, use the option "unique" instead of a fixed id`;
 }
 

@@ -17,11 +17,11 @@ import type { Request } from '../../../worker/request/request.ts';
 
 export type RevokeDecision =
   /**
-   * `copy`: the job was resumed under another ID. `cancelled`: it can never be resumed. `paused`: the revoke was part
+   * `resumed`: the job was resumed under another ID. `cancelled`: it can never be resumed. `paused`: the revoke was part
    * of a pause. `revoked`: it is revoked for now, but a later `paused` flag can still turn it into a paused job.
    * `expired`: only this message is discarded, and later calls may use its id.
    */
-  | { readonly kind: 'copy' | 'cancelled' | 'paused' | 'revoked' | 'expired' }
+  | { readonly kind: 'resumed' | 'cancelled' | 'paused' | 'revoked' | 'expired' }
   | { readonly kind: 'undecided'; readonly untilMs: number };
 
 export async function decideRevoked(
@@ -32,7 +32,7 @@ export async function decideRevoked(
 ): Promise<RevokeDecision> {
   const { id } = request;
   const { meta, record } = await store.readOne(id);
-  if (record?.resumedAs != null) return { kind: 'copy' };
+  if (record?.resumedAs != null) return { kind: 'resumed' };
   const hasPredecessors = (predecessors.get(request)?.length ?? 0) > 0;
   if (reason === 'expired' && request.headers.expires !== LONG_EXPIRED && !hasPredecessors) return { kind: 'expired' };
   if (reason !== 'revoked' || isCancelled(meta)) return { kind: 'cancelled' };

@@ -101,7 +101,7 @@ test('a start gives each job of a chunk its own answer, and keeps only the start
     jobs.map(({ id, known }) => store.transitions.start(id, known, messageOf(id), () => RUNNER)),
   );
   const answers = starts.map(({ result, isBlank }) => (isBlank === true ? 'blank' : result));
-  expect(answers).toEqual(['blank', 'paused', 'started', 'cancelled', 'copy']);
+  expect(answers).toEqual(['blank', 'paused', 'started', 'cancelled', 'resumed']);
   expect(await withStatus(redis, 'running')).toEqual(['plain', 'with steps']);
   expect(await members(redis, keys.index('kept'))).toEqual(['plain', 'with steps']);
   expect(await redis.command('TTL', keys.results('with steps'))).toBe(-1);

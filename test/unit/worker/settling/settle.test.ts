@@ -422,7 +422,7 @@ test('successful task ids are remembered only with acksLate and worker_deduplica
 test.each([
   ['shelved', 'Task t.t[id-1] paused', []],
   ['cancelled', 'Discarding revoked task: t.t[id-1]', ['task-revoked']],
-  ['copy', 'Task t.t[id-1] continues under another id', []],
+  ['resumed', 'Task t.t[id-1] continues under another id', []],
 ])('the worker logs the final state of a job that pauses: %s', async (hold, sentence, types) => {
   const jobs = { isRunning: () => true, shelve: async () => hold, forget: () => undefined } as unknown as JobRuns;
   const outcome: Outcome = { kind: 'paused', progress: null, runtimeSeconds: 1 };

@@ -39,10 +39,10 @@ export interface Pause {
 }
 
 /**
- * The outcome of a worker's pause. `copy`: the job was already resumed under another id. `runs on`: the request was
+ * The outcome of a worker's pause. `resumed`: the job was already resumed under another id. `runs on`: the request was
  * withdrawn in the meantime.
  */
-export type Shelving = 'shelved' | 'copy' | 'runs on' | 'cancelled';
+export type Shelving = 'shelved' | 'resumed' | 'runs on' | 'cancelled';
 
 const MAX_ATTEMPTS = 100;
 
@@ -88,7 +88,7 @@ export class JobActions {
   /** Completes a pause, after which the job needs no message on the broker. Returns null if the job has changed. */
   async shelve(job: InspectedJob, { message, checkpoint, progress, fields }: Pause): Promise<Shelving | null> {
     const { id, record } = job.stored;
-    if (record?.resumedAs != null) return 'copy';
+    if (record?.resumedAs != null) return 'resumed';
     const [meta, now] = [metaOf(this.#keys, id, job.known), nowIso()];
     const paused = withStatus(meta, message, 'paused', { paused_at: meta.paused_at ?? now });
     if (paused === undefined) return 'cancelled';

@@ -18,10 +18,10 @@ import { END, REGISTER, SET_META, SNAPSHOT, START } from './transition-scripts.t
 import type { End, MetaChange, Runner, SnapshotReply } from './transition-scripts.ts';
 
 /**
- * `copy` means that the job was already resumed under another id, so this message is obsolete. `taken` means that another
+ * `resumed` means that the job was already resumed under another id, so this message is obsolete. `taken` means that another
  * message has started the job since the caller read it.
  */
-export type StartResult = 'started' | 'paused' | 'copy' | 'cancelled' | 'taken';
+export type StartResult = 'started' | 'paused' | 'resumed' | 'cancelled' | 'taken';
 
 export interface JobStart {
   readonly result: StartResult;

@@ -78,7 +78,7 @@ test('a job whose worker has died just after shelving it is not failed as lost',
 
 test('a job does not start if it was resumed elsewhere between the check and the start', async () => {
   const { request, ends } = makeRequest({ options: { acksLate: true } });
-  expect(await gateOn({ transitions: { start: async () => started('copy') } }).mayStart(request)).toBe(false);
+  expect(await gateOn({ transitions: { start: async () => started('resumed') } }).mayStart(request)).toBe(false);
   expect(ends).toEqual(['ack']);
 });
 
