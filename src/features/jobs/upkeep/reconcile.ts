@@ -12,7 +12,7 @@ import type { InspectedJob } from '../store/access/actions.ts';
 import { Members } from '../store/access/members.ts';
 import { isCancelled, nowIso, parseTimestamp } from '../store/format/meta.ts';
 import { PAUSE_GRACE_MS, statusOf } from '../store/format/status.ts';
-import { endExpired, isExpiry, isPastExpiry } from '../store/lifecycle/expiry.ts';
+import { endExpired, isExpiry, hasStartedOrPaused } from '../store/lifecycle/expiry.ts';
 import { factsOf } from '../store/lifecycle/facts.ts';
 import { CANCELLED, failure, finish, finishIdleCancel, outcomeOf, STATUS_OF_STATE } from '../store/lifecycle/finish.ts';
 import type { FinishPorts, JobOutcome } from '../store/lifecycle/finish.ts';
@@ -123,7 +123,7 @@ export class Reconciler {
       isMessageGone: false,
       isReadable: meta !== null && state !== null && stored.problems.length === 0,
       mayBePause: isJustRevoked && !isCancelled(meta) && (record?.startedAt ?? meta?.resumed_from) != null,
-      isExpired: state !== null && isExpiry(state) && !isPastExpiry(record),
+      isExpired: state !== null && isExpiry(state) && !hasStartedOrPaused(record),
     };
     return { ...job, facts };
   }

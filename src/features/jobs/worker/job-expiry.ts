@@ -3,7 +3,7 @@ import { LONG_EXPIRED } from '../../../broker/places/reschedule.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { MessageRecord } from '../store/format/record.ts';
 import { nowIso, type JobStore, type StoredJob } from '../store/access/store.ts';
-import { canExpire, endExpired, EXPIRED, isPastExpiry } from '../store/lifecycle/expiry.ts';
+import { canExpire, endExpired, EXPIRED, hasStartedOrPaused } from '../store/lifecycle/expiry.ts';
 import { isLaterAttempt } from '../../../protocol/origin.ts';
 import type { WorkerFinishPorts } from './finish-stored.ts';
 import { untilWritten } from './until-written.ts';
@@ -14,7 +14,7 @@ export async function expireJob(id: string, message: MessageRecord, ports: Worke
   await store.storeMessage(id, message);
   await backend.store({ ...EXPIRED, taskId: id }, { onlyIfWaiting: true });
   await untilWritten(() => endExpired(ports, id, nowIso()), signal);
-  return !isPastExpiry((await store.readOne(id)).record);
+  return !hasStartedOrPaused((await store.readOne(id)).record);
 }
 
 /** Removes the expiry that the gates, the wait lists and a retry read, unless it stands for a revoke. */

@@ -26,7 +26,7 @@ export function isExpiry({ status, result }: TaskMeta): boolean {
 }
 
 /** Returns true if a call has started or paused. The record then shows how the job stands, whatever has expired. */
-export function isPastExpiry(record: JobRecord | null): boolean {
+export function hasStartedOrPaused(record: JobRecord | null): boolean {
   return (record?.startedAt ?? record?.shelvedAt) != null;
 }
 

@@ -142,7 +142,7 @@ test("a retry's start that arrives after a takeover does not take the job from i
     ownership: { isCertain: () => isOwner, check: () => isOwner },
   });
   const { request } = makeRequest({ message: { retries: 1 }, options: { acksLate: true } });
-  expect(await gate.complete(request)).toBe(true);
+  expect(await gate.arrive(request)).toBe(true);
   expect([await gate.mayStart(request), carrier]).toEqual([false, 'new worker']);
 });
 
