@@ -10,13 +10,10 @@
 import { randomUUID } from 'node:crypto';
 import { checkNames, checkOptions } from '../canvas/call-checks.ts';
 import type { Backend } from '../backend/backend.ts';
-import { FEATURES, type Celeriac } from '../app/app.ts';
-import { followCancelled } from '../canvas/follow-ups/cancelled.ts';
-import { localRuntime } from '../client/local-runtime.ts';
+import type { Celeriac } from '../app/app.ts';
 import type { ApplyOptions, Task } from '../client/task.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { InputError, JobConflictError, JobNotFoundError } from '../errors.ts';
-import { PythonLockServers } from '../features/admission/unique/python-lock-servers.ts';
 import { readCheckpoint, savedAtOf } from '../features/jobs/store/format/checkpoint-format.ts';
 import { jobsRedis } from '../features/jobs/store/access/jobs-redis.ts';
 import { failureEraser } from '../features/history/forget-failure.ts';
@@ -24,11 +21,12 @@ import { forgetJob } from '../features/jobs/store/lifecycle/forget.ts';
 import { FINAL_STATUSES } from '../features/jobs/store/format/status.ts';
 import { canvasWarnings } from '../features/jobs/store/resumes/succession.ts';
 import type { JobStore, StoredJob } from '../features/jobs/store/access/store.ts';
-import { Reconciler, type ReconcilePorts } from '../features/jobs/upkeep/reconcile.ts';
+import { Reconciler } from '../features/jobs/upkeep/reconcile.ts';
 import { loadsAsText } from '../protocol/serializers/json.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { JobArchive } from './archive.ts';
 import { createJob, type CreateJobOptions } from './creation.ts';
+import { reconcilePorts } from './endings.ts';
 import { jobEvents } from './events.ts';
 import { JobSender } from './job-sender.ts';
 import { isJobId, type Job } from './job.ts';
@@ -425,13 +423,6 @@ export class JobManager {
     const archive = new JobArchive({ store, backend, reader, repair });
     return { backend, store, reader, list, repair, sender, resumption, stopping, archive };
   }
-}
-
-export function reconcilePorts(app: Celeriac, store: JobStore, backend: Backend): ReconcilePorts {
-  const { broker, config, logger } = app;
-  const follow: ReconcilePorts['follow'] = (task, exception, state) =>
-    followCancelled(task, exception, { app, backend, logger, runtime: localRuntime(app, FEATURES) }, state);
-  return { store, backend, broker, config, logger, follow, pythonLocks: PythonLockServers.of(app) };
 }
 
 function isClosing({ record }: StoredJob): boolean {
