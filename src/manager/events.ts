@@ -1,19 +1,17 @@
 /**
- * Yields a job and then every change to it, until the job finishes. State changes arrive through the result backend's
+ * Yields a job and then every change to it, until its work has ended. State changes arrive through the result backend's
  * pub/sub. Changes that are not published, such as a pause request or a dead worker, are detected by polling.
  */
 import type { Backend } from '../backend/backend.ts';
-import { FINAL_STATUSES } from '../features/jobs/store/format/status.ts';
 import { Wakeup } from '../util/async/wakeup.ts';
-import type { Job } from './job.ts';
-import type { FollowedJob } from './reader.ts';
+import { isOver, type Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
 
 const POLL_INTERVAL_MS = 2000;
 
 export interface EventPorts {
   readonly backend: Backend;
-  readonly read: () => Promise<FollowedJob>;
+  readonly read: () => Promise<Job>;
 }
 
 export async function* jobEvents(
@@ -40,14 +38,14 @@ export async function* jobEvents(
   try {
     let last: string | undefined;
     do {
-      const { job, reporterId } = await read();
+      const job = await read();
       const text = jsonText(job);
       if (text !== last) {
         last = text;
         yield job;
       }
-      if (FINAL_STATUSES.has(job.status)) return;
-      const unwatched = [...new Set([id, reporterId])].filter((each) => !watched.has(each));
+      if (isOver(job)) return;
+      const unwatched = [...new Set([id, job.latest.jobId])].filter((each) => !watched.has(each));
       // After a new subscription, read again at once, because a change may have come before it.
       if (unwatched.length > 0) unwatched.forEach(watch);
       else await wakeup.wait(POLL_INTERVAL_MS);

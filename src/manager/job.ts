@@ -89,6 +89,11 @@ export interface Job {
   readonly resumedAt: string | null;
   /** Id of the new job that continues this job after it was resumed. */
   readonly resumedAs: string | null;
+  /**
+   * The job that now continues this one, after any number of resumes, or else this job itself. So its status tells how the work
+   * stands, also if this job stays `failed` or `resumed`.
+   */
+  readonly latest: Pick<Job, 'jobId' | 'status'>;
   /** Set if the job in `resumedAs` runs from the beginning, because this job was restarted before it had finished. */
   readonly replacedByRestart?: true;
   /** Id of the most recent job that restarted this job after it had finished. */
@@ -127,7 +132,7 @@ export interface JobSources {
   readonly nowMs: number;
 }
 
-/** Builds a `Job` from its stored data. Returns null if the job does not exist. */
+/** Builds a `Job` from its stored data. Returns null if the job does not exist. Its `latest` ignores successors (reader.ts). */
 export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job | null {
   const { id, meta, record } = stored;
   const taskMeta = task instanceof Error ? null : task;
@@ -163,6 +168,7 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
     resumedFrom: textOrNull(meta?.resumed_from),
     resumedAt: textOrNull(meta?.resumed_at),
     resumedAs: record?.resumedAs ?? null,
+    latest: { jobId: id, status },
     ...(record?.restarts === true && { replacedByRestart: true }),
     restartedAs: record?.restartedAs ?? null,
     isPauseRequested,
@@ -175,6 +181,11 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
     isLostStopping: status === 'cancelled' && facts.lost === 'gone',
     problems,
   };
+}
+
+/** Returns true if the job's events are over. A failed job does not get its successor's outcome, so only `latest` shows that. */
+export function isOver({ status, latest }: Job): boolean {
+  return FINAL_STATUSES.has(status === 'failed' ? latest.status : status);
 }
 
 /** Returns the entry that represents a job in the job index. */

@@ -33,7 +33,7 @@ import { isJobId, type Job } from './job.ts';
 import { JobList, QUERY_FIELDS, type JobPage, type JobQuery } from './list.ts';
 import { runJobLoops } from './loops.ts';
 import { outlastingOutage, unlessUnreachable } from './outages.ts';
-import { JobReader, type FollowedJob } from './reader.ts';
+import { JobReader } from './reader.ts';
 import { Repair } from './repair.ts';
 import { conflict, Resumption } from './resumption.ts';
 import { Stopping } from './stopping.ts';
@@ -316,16 +316,16 @@ export class JobManager {
   }
 
   /**
-   * Yields the job immediately and again after each change, until it has finished. After a resume, the job keeps its id,
-   * has the status `resumed`, and carries the progress of the job that continues it.
+   * Yields the job immediately and again after each change, until it has finished, and so has any job that continues it.
+   * After a resume, the job keeps its id and is `resumed` or `failed`, and its `latest` shows the new job.
    * @throws JobNotFoundError if the job does not exist.
    */
   async *events(id: string, options: { readonly signal?: AbortSignal } = {}): AsyncGenerator<Job, void, undefined> {
     const { backend, reader } = await this.#open();
-    const read = async (): Promise<FollowedJob> => {
-      const followed = isJobId(id) ? await reader.followed(id) : null;
-      if (followed === null) throw new JobNotFoundError(id);
-      return followed;
+    const read = async (): Promise<Job> => {
+      const job = isJobId(id) ? await reader.one(id) : null;
+      if (job === null) throw new JobNotFoundError(id);
+      return job;
     };
     yield* jobEvents({ backend, read }, id, options.signal);
   }

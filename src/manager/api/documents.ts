@@ -88,6 +88,9 @@ export const JobDocument = z
     resumed_from: nullableString,
     resumed_at: nullableString,
     resumed_as: nullableString,
+    latest: z
+      .object({ job_id: z.string(), status: z.enum(JOB_STATUSES) })
+      .describe('The job that now continues this one, after any number of resumes, or else this job itself'),
     replaced_by_restart: z.literal(true).optional().describe('Set if the job in resumed_as runs from the beginning'),
     restarted_as: nullableString.describe('The last job that ran this one again, after it had finished'),
     new_job_id: z.string().optional().describe('After resume and restart: the id of this new job'),

@@ -1,11 +1,10 @@
 /**
  * Streams a job's changes as server-sent events. Each change is a `job` event with the job as its data. The stream
- * closes when the job finishes.
+ * closes when the job, and any job that continues it, has finished.
  */
 import type { Request, Response } from 'express';
-import { FINAL_STATUSES } from '../../features/jobs/store/format/status.ts';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
-import type { Job } from '../job.ts';
+import { isOver, type Job } from '../job.ts';
 import type { JobManager } from '../manager.ts';
 import { JobDocument } from './documents.ts';
 import { outgoingText } from './exit.ts';
@@ -35,7 +34,7 @@ export class JobStreams {
   }
 
   async stream(job: Job, request: Request, response: Response): Promise<void> {
-    if (FINAL_STATUSES.has(job.status) && request.get('last-event-id')?.endsWith(FINAL_SUFFIX) === true) {
+    if (isOver(job) && request.get('last-event-id')?.endsWith(FINAL_SUFFIX) === true) {
       // The client has already received the job's final state, and is here only because a browser's `EventSource`
       // reconnects whenever a stream ends. Status 204 tells it to stop.
       response.status(204).end();
@@ -71,7 +70,7 @@ export class JobStreams {
     for await (const job of this.#manager.events(id, { signal: closed })) {
       if (closed.aborted) return;
       number += 1;
-      const eventId = `${number}${FINAL_STATUSES.has(job.status) ? FINAL_SUFFIX : ''}`;
+      const eventId = `${number}${isOver(job) ? FINAL_SUFFIX : ''}`;
       const data = outgoingText(response.req, toJson(job), JobDocument);
       if (!response.write(`id: ${eventId}\nevent: job\ndata: ${data}\n\n`)) await waitForDrain(response, closed);
     }

@@ -2,9 +2,12 @@
 import { beforeAll, expect, test } from '@jest/globals';
 import { connect, type Socket } from 'node:net';
 import WebSocket from 'ws';
-import { useRedis } from '../../support/fixture.ts';
+import { Celeriac } from '../../../src/index.ts';
+import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
+import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
+import { testWorker } from '../../support/worker.ts';
 
 const redis = useRedis();
 let api: JobApi;
@@ -128,6 +131,36 @@ test('an EventSource that reconnects after the final event gets 204', async () =
   expect((await api.ask({ ...alice, 'last-event-id': last }, 'GET', `/jobs/${id}/events`)).status).toBe(204);
   // A client that missed the final event still receives it.
   expect((await api.ask({ ...alice, 'last-event-id': '1' }, 'GET', `/jobs/${id}/events`)).text).toContain('cancelled');
+});
+
+test('the stream of a failed job goes on while the job that continues it has not finished', async () => {
+  const alice = keyOf('alice');
+  const url = redis.freshDb();
+  const own = await startJobApi(url);
+  const shop = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url }));
+  shop.configure({ logger: keepingLogger([]) });
+  shop.task('fails', { bind: true, job: true }, (task) => task.step('only', () => Promise.reject(new Error('no'))));
+  const worker = testWorker(shop);
+  await worker.start();
+  const id = await own.create(alice, { task_name: 'fails' });
+  await expect(own.app.asyncResult(id).get({ timeout: 60 })).rejects.toThrow('no');
+  await worker.stop();
+  const next = (await own.ask(alice, 'POST', `/jobs/${id}/resume`)).body['new_job_id'];
+  const shown = { job_id: id, status: 'failed', latest: { job_id: next, status: 'pending' } };
+  expect((await own.ask(alice, 'GET', `/jobs/${id}`)).body).toMatchObject(shown);
+  expect((await own.ask(alice, 'GET', '/jobs?status=failed')).body).toMatchObject({ jobs: [shown] });
+
+  const headers = { ...alice, 'last-event-id': '1-ended' };
+  const stream = await fetch(`http://127.0.0.1:${own.server.port}/api/v1/jobs/${id}/events`, { headers });
+  await own.ask(alice, 'POST', `/jobs/${id}/cancel`);
+  const events = Array.from((await stream.text()).matchAll(/^id: (.*)\nevent: job\ndata: (.*)$/gmu), (match) => ({
+    isLast: match[1]?.endsWith('-ended'),
+    job: JSON.parse(match[2] ?? '') as unknown,
+  }));
+  expect(events).toMatchObject([
+    { isLast: false, job: shown },
+    { isLast: true, job: { ...shown, latest: { job_id: next, status: 'cancelled' } } },
+  ]);
 });
 
 test('a restart that repeats its idempotency key gets the same new job, even after that job was cancelled', async () => {

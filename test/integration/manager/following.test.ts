@@ -1,5 +1,5 @@
 /** Starts jobs through their tasks, and follows their progress through failures, pauses and resumes. */
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { Celeriac, chain, chord, group, JobManager, type Job, type TaskContext } from '../../../src/index.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import { recordCalls, startTestWorker } from '../../../src/testing/index.ts';
@@ -185,5 +185,79 @@ describe('the progress of a job', () => {
     await following;
     expect(seen.at(-1)).toBe(`${id} failed 3`);
     expect(seen.slice(seen.indexOf(`${id} running 1`)).join()).not.toContain('undefined');
+  });
+});
+
+describe('the first id of a job', () => {
+  /** Starts a job that fails, and resumes it. Its successor waits for the value `go`. */
+  async function resumedFailure() {
+    let runs = 0;
+    const shop = open(async (task) => {
+      await task.step('load', () => task.progress(1, 2));
+      if ((runs += 1) === 1) throw new Error('no');
+      return task.waitFor('go');
+    });
+    await shop.work();
+    const { id } = await shop.report.delay('a');
+    expect((await shop.reaches(id, 'failed')).latest).toEqual({ jobId: id, status: 'failed' });
+    const second = await shop.manager.resumeJob(id);
+    await until('the wait', async () => (await shop.manager.getJob(second)).waiting != null);
+    return { ...shop, id, second };
+  }
+
+  test('shows the latest job through a failure and a pause, also in lists and events', async () => {
+    const { manager, reaches, id, second } = await resumedFailure();
+    const seen: Job[] = [];
+    const following = (async () => {
+      for await (const job of manager.events(id)) seen.push(job);
+    })();
+    const shows = async (jobId: string, status: string, count: number): Promise<void> => {
+      await until(`an event with ${status}`, () => seen.at(-1)?.latest.status === status);
+      const pages = [await manager.listJobs(), await manager.listJobs({ status: 'failed' })];
+      const jobs = [seen.at(-1), await manager.getJob(id), ...pages.flatMap((page) => page.jobs)];
+      expect(jobs.map((job) => job?.latest)).toEqual(Array(count + 3).fill({ jobId, status }));
+    };
+    await shows(second, 'running', 2);
+    await manager.pauseJob(id);
+    await shows(second, 'paused', 2);
+    const third = await manager.resumeJob(id);
+    await manager.sendToJob(id, 'go', 'done');
+    await following;
+    await reaches(second, 'completed');
+    await shows(third, 'completed', 3);
+    for (const job of seen)
+      expect(job).toMatchObject({
+        jobId: id,
+        status: 'failed',
+        resumedAs: second,
+        result: null,
+        progress: { current: 1 },
+      });
+  });
+
+  test('ends its events at a cancel, and shows neither a restart nor a forgotten job', async () => {
+    const { manager, id, second } = await resumedFailure();
+    const following = Array.fromAsync(manager.events(id));
+    const cancelled = { jobId: second, status: 'cancelled' };
+    expect((await manager.cancelJob(id)).latest).toEqual(cancelled);
+    expect((await following).at(-1)?.latest).toEqual(cancelled);
+    await manager.restartJob(second);
+    expect((await manager.getJob(id)).latest).toEqual(cancelled);
+    await manager.forgetJob(second);
+    const jobs = [
+      ...(await Array.fromAsync(manager.events(id))),
+      ...(await manager.listJobs({ status: 'failed' })).jobs,
+    ];
+    expect(jobs.map(({ latest }) => latest)).toEqual(Array(2).fill({ jobId: id, status: 'failed' }));
+  });
+
+  test('costs a list no read unless the job that continues it is on another page', async () => {
+    const { manager, report } = await resumedFailure();
+    await report.applyAsync({ args: ['later'], countdown: 3600 });
+    const readOne = jest.spyOn((await manager.parts()).store, 'readOne');
+    expect((await manager.listJobs()).jobs).toHaveLength(3);
+    expect(readOne).not.toHaveBeenCalled();
+    await manager.listJobs({ status: 'failed' });
+    expect(readOne).toHaveBeenCalledTimes(1);
   });
 });
