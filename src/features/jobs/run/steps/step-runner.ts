@@ -24,7 +24,7 @@ export interface StepRunnerPorts {
 }
 
 export interface StepStart extends StepSite {
-  /** True if `parent` only stands in for a block that is unknown. */
+  /** True if `parent` may only stand in for a block that is unknown. */
   readonly isLost: boolean;
   /** Returns the interruption, or the end of the run, that keeps the step from making an attempt. */
   readonly obstacle: () => unknown;
@@ -61,10 +61,15 @@ export class StepRunner {
     if (!replays.isPlanned) replays.plan((step) => [...failures.storedOf(step), ...children.failedOf(step)]);
     const refusal = this.#refusal(start);
     if (refusal !== undefined) throw interrupting(parent, refusal);
+    const item = parent.nearest('item')?.path;
+    const storedItem = journal.notes('item').get(name) ?? item;
+    // A queue can give a step another context in each run. Only the latest tells which items may own it (item-steps.ts).
+    if (storedItem !== item)
+      journal.saveNote('item', name, parent.hasReturned ? undefined : item).catch(() => undefined);
     const failure = work.kind === 'call' ? children.replay(work) : failures.replay(name);
     const stored = journal.results.get(name);
     if (failure !== undefined || stored !== undefined) {
-      await replays.replay(name, failure?.rank ?? journal.rankOf(name), parent.nearest('item')?.path);
+      await replays.replay(name, failure?.rank ?? journal.rankOf(name), storedItem);
       failures.noteReplay();
       if (failure === undefined) return stored as string;
       parent.noteFailedStep(name);

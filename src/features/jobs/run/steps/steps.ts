@@ -14,6 +14,7 @@ import { Block, isSoftLimit, type Location } from '../tree/block.ts';
 import type { LoopSite, LoopStore } from '../lists/item-loop.ts';
 import { SentResults } from '../lists/sent-results.ts';
 import { OpenWaits } from '../waits/open-waits.ts';
+import { ItemSteps } from './item-steps.ts';
 import { endingOf } from './run-ending.ts';
 import { duplicateError, endedError, interrupting, lostLoopError, rethrow, secondLoopError } from './refusals.ts';
 import { StartGate } from './start-gate.ts';
@@ -52,6 +53,7 @@ export class Steps {
   readonly #waits: OpenWaits;
   readonly #runner: StepRunner;
   readonly #sent: SentResults;
+  readonly #items: ItemSteps;
   readonly #strays = new Set<unknown>();
   readonly #starts = new Map<string, Start>();
   /** The waits that have failed before the handler awaited them. */
@@ -68,6 +70,7 @@ export class Steps {
     const waits = (this.#waits = new OpenWaits({ task, idleMs: () => journal.idleMs, onCut, onLate }));
     this.#sent = new SentResults((tuple) => (task.app as CoreApp).canvas.results.read(tuple));
     this.#runner = new StepRunner(ports, waits, this.#sent);
+    this.#items = new ItemSteps(journal, (name) => this.#starts.has(name));
     this.gate = new StartGate(task, waits, ports.pausePoint);
     this.#root = new Block(
       {
@@ -162,17 +165,19 @@ export class Steps {
       shutdown: this.gate,
       activity,
       enter: (part, work) => parent.enter(part, work),
-      drop: (paths) => journal.drop(paths),
-      inItem: async (key, itemActivity, work) => {
+      drop: (paths) => this.#items.drop(paths),
+      sweep: () => this.#items.sweep(path),
+      inItem: async (key, itemActivity, isConcurrent, work) => {
         const item = parent.open('item', `${path}/${JSON.stringify(key)}`, itemActivity);
+        // `runTask` returns the results of all steps.
+        if (!task.isCapturing) this.#items.open(item, isConcurrent);
         const held = this.gate.pass(item.path, itemActivity);
         if (held !== undefined) await held;
         refuseStart(task, item);
         await item.run(() => work(item));
         const committing = beforeFinish(task, item);
         if (committing !== undefined) await committing;
-        // `runTask` returns the results of all steps.
-        return journal.hasStepsIn(item.path) && !task.isCapturing ? [...item.loopPaths, item.path] : item.loopPaths;
+        return task.isCapturing ? item.loopPaths : [...item.loopPaths, item.path];
       },
     };
     const checkAndRun = async (): Promise<Result> => {
@@ -183,6 +188,7 @@ export class Steps {
       if (location.isLost || (beside !== undefined && (await this.#isBesideAnother(path, beside))))
         throw interrupting(parent, lostLoopError(kind));
       const result = await runAsCurrent(task, () => run(site));
+      await site.sweep();
       parent.unfinishedLoops.delete(activity);
       return result;
     };
@@ -257,7 +263,7 @@ export class Steps {
 
   async #start(name: string, work: Work, location: Location, activity: Activity): Promise<unknown> {
     const parent = location.block;
-    const isLost = location.isLost || parent.hasReturned;
+    const isLost = this.#items.noteStep(parent) || location.isLost || parent.hasReturned;
     const earlier = this.#starts.get(name);
     if (earlier !== undefined && !mayStartAgain(earlier, parent)) {
       await this.#reserveName(name, earlier.parent, parent);

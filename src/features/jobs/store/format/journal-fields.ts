@@ -50,6 +50,8 @@ export interface StepNotes {
   readonly owner: string;
   /** The path of the nearest item around the step. The step is deleted once that item is saved. */
   readonly item: string;
+  /** Under the path of a saved item whose steps stay, because they may belong to another (run/steps/item-steps.ts). */
+  readonly held: true;
   /** Set while the step waits. */
   readonly wait: OpenWaitNote;
   /** The failures of a function or of a wait for a value, in the order of the step's starts. */
@@ -84,6 +86,7 @@ export interface StepNotes {
 export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
   owner: 'celeriac:owner:',
   item: 'celeriac:item:',
+  held: 'celeriac:held:',
   wait: 'celeriac:wait:',
   failures: 'celeriac:failures:',
   calls: 'celeriac:calls:',

@@ -111,7 +111,8 @@ class FailedJournal {
 
   /** Saving an item deletes the results and notes of its steps, but not their records. */
   #isOfSavedItem(step: StepRecord): boolean {
-    if (this.#itemOf(step) !== undefined) return false;
+    const item = this.#itemOf(step);
+    if (item !== undefined) return this.#fields.has(NOTE_PREFIXES.held + item);
     return step.state === 'completed'
       ? !this.#fields.has(RESULT_PREFIX + step.name)
       : step.firstFailure?.isInItem === true;

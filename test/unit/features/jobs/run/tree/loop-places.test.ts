@@ -242,3 +242,39 @@ describe('a step in the context of other code', () => {
     expect(seen).toEqual([[2, 7]]);
   });
 });
+
+describe('a step that a queue starts in the context of another running item', () => {
+  /** Each item charges in the context of the first. Both have done so before either ends. */
+  function billing() {
+    const charges: number[] = [];
+    const bill = (failing: number[], isQueued: boolean) => (task: TaskContext) => {
+      const charged = [Promise.withResolvers(), Promise.withResolvers()];
+      let pool: Pool | undefined;
+      const each = async (n: number) => {
+        const charge = () => task.step(`charge ${n}`, () => charges.push(n));
+        await (isQueued ? (pool ??= openPool())(charge) : charge());
+        charged[n]?.resolve(undefined);
+        if (isQueued) await Promise.all(charged.map(({ promise }) => promise));
+        if (failing.includes(n)) await failLater();
+      };
+      return task.processWithCheckpoints([0, 1], each, { concurrency: 2, every: 1 });
+    };
+    return { charges, bill };
+  }
+
+  test.each([[[1]], [[0, 1]], [[0]]])(
+    'runs once if the items %j are unfinished, and is deleted in the end',
+    async (failing) => {
+      const [run, { charges, bill }] = [newJob(), billing()];
+      await expect(run(bill(failing, true))).rejects.toThrow('refused');
+      await expect(run(bill(failing.slice(-1), false))).rejects.toThrow('refused');
+      const fields = await run(async (task) => {
+        await bill([], false)(task);
+        return (await new Progress({ id: 'id', keys, values: () => task.values(), call: () => '' }).read()).fields;
+      });
+      expect(charges).toEqual([0, 1]);
+      expect(Object.keys(fields)).toContain('celeriac:steps');
+      expect(Object.keys(fields).filter((field) => field.includes('charge') || field.includes('held'))).toEqual([]);
+    },
+  );
+});
