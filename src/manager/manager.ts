@@ -26,7 +26,7 @@ import { loadsAsText } from '../protocol/serializers/json.ts';
 import type { RedisPort } from '../redis/base/port.ts';
 import { JobArchive } from './archive.ts';
 import { createJob, type CreateJobOptions } from './creation.ts';
-import { reconcilePorts } from './endings.ts';
+import { reconcilePorts } from './reconcile-ports.ts';
 import { jobEvents } from './events.ts';
 import { JobSender } from './job-sender.ts';
 import { isJobId, type Job } from './job.ts';

@@ -14,7 +14,7 @@ import { CANCELLED } from '../../../src/features/jobs/store/lifecycle/finish.ts'
 import { series } from '../../../src/features/jobs/store/resumes/current-job.ts';
 import { Reconciler } from '../../../src/features/jobs/upkeep/reconcile.ts';
 import { Upkeep } from '../../../src/features/jobs/upkeep/upkeep.ts';
-import { reconcilePorts } from '../../../src/manager/endings.ts';
+import { reconcilePorts } from '../../../src/manager/reconcile-ports.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';

@@ -12,7 +12,7 @@ import { isBareRetry, lastMoveOf } from '../outcomes/timeouts.ts';
 import { ChildCalls } from '../waits/child-calls.ts';
 import type { OpenWaits } from '../waits/open-waits.ts';
 import { duplicateError, interrupting, rethrow } from './refusals.ts';
-import type { Forgets } from './run-ending.ts';
+import type { Forgets } from './run-exit.ts';
 import type { StartGate } from './start-gate.ts';
 import { StepAttempt, type AttemptParts } from './step-attempt.ts';
 import type { StepSite } from './step-record.ts';

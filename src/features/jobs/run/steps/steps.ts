@@ -15,7 +15,7 @@ import type { LoopSite, LoopStore } from '../lists/item-loop.ts';
 import { SentResults } from '../lists/sent-results.ts';
 import { OpenWaits } from '../waits/open-waits.ts';
 import { ItemSteps } from './item-steps.ts';
-import { endingOf } from './run-ending.ts';
+import { exitOf } from './run-exit.ts';
 import { duplicateError, endedError, interrupting, lostLoopError, rethrow, secondLoopError } from './refusals.ts';
 import { StartGate } from './start-gate.ts';
 import { StepRunner, type StepRunnerPorts } from './step-runner.ts';
@@ -66,7 +66,7 @@ export class Steps {
 
   constructor(ports: StepPorts) {
     const { task, journal, onLate } = (this.#ports = ports);
-    const onCut = (snooze: unknown): void => this.#root.interrupt(snooze);
+    const onCut = (suspension: unknown): void => this.#root.interrupt(suspension);
     const waits = (this.#waits = new OpenWaits({ task, idleMs: () => journal.idleMs, onCut, onLate }));
     this.#sent = new SentResults((tuple) => (task.app as CoreApp).canvas.results.read(tuple));
     this.#runner = new StepRunner(ports, waits, this.#sent);
@@ -236,12 +236,12 @@ export class Steps {
         task.log.warn(`the job has received the value "${name}", but has never waited for it`);
   }
 
-  /** Returns the error that ends the run (run-ending.ts), once nothing of the run can overlap the next one. */
+  /** Returns the error that ends the run (run-exit.ts), once nothing of the run can overlap the next one. */
   async afterThrow(thrown: unknown): Promise<unknown> {
     const { signal, logger } = this.#ports.task;
     const isStopped = (): boolean => signal.aborted && !isSoftLimit(signal.reason);
     const end = { thrown, interruption: this.#interruptionOfRun(), hasSteps: this.#isUsed, isStopped: isStopped() };
-    const { error, ignoresThrown, awaitsLoops } = endingOf(end);
+    const { error, ignoresThrown, awaitsLoops } = exitOf(end);
     if (ignoresThrown)
       this.#warn(
         `"${describeReason(thrown)}" is ignored, because the run was interrupted: ${(error as Error).message}`,
@@ -253,12 +253,12 @@ export class Steps {
     this.#waits.stopSuspending();
     const saving = this.#ports.beforeDrain(isSuspension(error));
     await this.#root.activity.drain(isSuspension(error) ? 'suspended' : 'thrown', { awaitsLoops });
-    await this.#runner.forget(endingOf({ ...end, isStopped: isStopped() }).forgets, error).catch((cause: unknown) => {
+    await this.#runner.forget(exitOf({ ...end, isStopped: isStopped() }).forgets, error).catch((cause: unknown) => {
       logger.warn('the next run may throw the errors of failed steps again', { error: cause });
     });
     this.#waits.close();
     await saving;
-    return isSuspension(error) ? this.#waits.snooze() : error;
+    return isSuspension(error) ? this.#waits.suspension() : error;
   }
 
   async #start(name: string, work: Work, location: Location, activity: Activity): Promise<unknown> {

@@ -109,7 +109,7 @@ export class OpenWaits {
   }
 
   /** Returns the error that ends a suspended run. */
-  snooze(): Suspension {
+  suspension(): Suspension {
     return suspensionFor(summarize(this.#frozen ?? [], this.#idleMs), this.#ports.task.request.retries);
   }
 
@@ -176,7 +176,7 @@ export class OpenWaits {
     const open = [...this.#open];
     this.#frozen = [...(this.#frozen ?? []), ...open.map(({ wait }) => wait)];
     for (const { stop } of open) stop();
-    const suspension = this.snooze();
+    const suspension = this.suspension();
     if (open.length > 0 && !canCut(task)) {
       // If the code still waits for other steps after these errors, the next check cuts it off.
       for (const each of open) reject(each, suspension);

@@ -19,7 +19,7 @@ export interface RunEnd {
   readonly isStopped: boolean;
 }
 
-export interface RunEnding {
+export interface RunExit {
   readonly error: unknown;
   /** True if an ordinary error gave way to a retry or pause. It may only be its wrapper. */
   readonly ignoresThrown: boolean;
@@ -31,7 +31,7 @@ export interface RunEnding {
 type Cause = 'suspension' | 'pause' | 'snooze' | 'retry' | 'requeue' | 'verdict' | 'error';
 
 // prettier-ignore
-const ENDINGS: Readonly<Record<Cause, Pick<RunEnding, 'awaitsLoops' | 'forgets'>>> = {
+const EXITS: Readonly<Record<Cause, Pick<RunExit, 'awaitsLoops' | 'forgets'>>> = {
   suspension: { awaitsLoops: true,  forgets: 'nothing' },
   // A handler may pause so that an operator can remove the cause of a failure.
   pause:      { awaitsLoops: true,  forgets: 'unhandled' },
@@ -44,9 +44,9 @@ const ENDINGS: Readonly<Record<Cause, Pick<RunEnding, 'awaitsLoops' | 'forgets'>
   error:      { awaitsLoops: false, forgets: 'all' },
 };
 
-export function endingOf(end: RunEnd): RunEnding {
+export function exitOf(end: RunEnd): RunExit {
   const error = givesWay(end) ? end.interruption : end.thrown;
-  const { awaitsLoops, forgets } = ENDINGS[causeOf(error)];
+  const { awaitsLoops, forgets } = EXITS[causeOf(error)];
   const ignoresThrown = causeOf(end.thrown) === 'error' && (isRetry(error) || isPause(error));
   // A run that was stopped from outside is delivered again, and continues its attempt.
   return { error, ignoresThrown, awaitsLoops, forgets: end.isStopped ? 'nothing' : forgets };

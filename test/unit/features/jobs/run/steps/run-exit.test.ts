@@ -1,6 +1,6 @@
 /** The table that decides how a run with steps ends. */
 import { expect, test } from '@jest/globals';
-import { endingOf } from '../../../../../../src/features/jobs/run/steps/run-ending.ts';
+import { exitOf } from '../../../../../../src/features/jobs/run/steps/run-exit.ts';
 import { Ignore, Pause, Reject, Retry, suspensionFor } from '../../../../../../src/tasks/outcome/predicates.ts';
 
 const plan = { retries: 0, countdownSeconds: 1, eta: null, args: null, kwargs: null, options: {} };
@@ -33,8 +33,8 @@ test.each<[thrown: Name, interruption: Name, error: Name, forgets: string]>([
   '%s, thrown after the interruption %s, ends the run with %s and forgets %s',
   (thrown, interruption, error, forgets) => {
     const end = { thrown: ERRORS[thrown], interruption: ERRORS[interruption], hasSteps: true, isStopped: false };
-    expect(endingOf(end).error).toBe(ERRORS[error]);
-    expect(endingOf(end).forgets).toBe(forgets);
-    expect(endingOf({ ...end, isStopped: true }).forgets).toBe('nothing');
+    expect(exitOf(end).error).toBe(ERRORS[error]);
+    expect(exitOf(end).forgets).toBe(forgets);
+    expect(exitOf({ ...end, isStopped: true }).forgets).toBe('nothing');
   },
 );
