@@ -97,7 +97,8 @@ test('zoneOffsetMinutes accounts for daylight saving time', () => {
   expect([change - 1, change].map((instant) => zoneOffsetMinutes('Europe/Paris', instant))).toEqual([120, 60]);
   expect(zoneOffsetMinutes('America/St_Johns', Date.UTC(2026, 0, 1))).toBe(-210);
   expect(zoneOffsetMinutes('UTC', 0)).toBe(0);
-  expect(() => zoneOffsetMinutes('Nowhere/Land', 0)).toThrow(RangeError);
+  // Temporal's errors come from outside Jest's context, and so have another class.
+  expect(() => zoneOffsetMinutes('Nowhere/Land', 0)).toThrow(expect.objectContaining({ name: 'RangeError' }));
 });
 
 test.each([

@@ -72,12 +72,12 @@ describe('a further retry after retry({ throw: false })', () => {
     ['is silent if it repeats the whole call', (task) => task.retry(), []],
     ['is silent if it is a snooze', (task) => task.snooze(1), []],
     ['is silent if it is a sleep', (task) => task.sleep('nap', 60), []],
-  ])('%s', async (_name, then, expected) => {
+  ])('%s', async (name, then, expected) => {
     const { outcome, warnings } = await run((task) => {
       task.retry({ args: [{ to: 'ann' }], throw: false });
       return then(task);
     });
-    expect([outcome.kind, warnings()]).toEqual(['retry', expected]);
+    expect([outcome.kind, warnings()]).toEqual([name.endsWith('sleep') ? 'suspended' : 'retry', expected]);
   });
 
   test.each([
