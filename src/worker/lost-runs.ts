@@ -6,7 +6,7 @@
  * result backend.
  */
 import { Delivery } from '../broker/holding/delivery.ts';
-import { RunRecords, type RecordedRun } from '../broker/leases/run-records.ts';
+import { GRACE_LEASES, RunRecords, type RecordedRun } from '../broker/leases/run-records.ts';
 import { Places } from '../broker/places/places.ts';
 import { storedException } from '../protocol/exceptions.ts';
 import { FAILURE, READY_STATES, REVOKED } from '../protocol/states.ts';
@@ -22,8 +22,6 @@ import { Request } from './request/request.ts';
 import type { TaskType } from './request/task-type.ts';
 import type { WorkerFeature } from './settling/features.ts';
 
-/** A worker that counts as dead may only be cut off or frozen. It gets this many further leases to return. */
-const GRACE_LEASES = 10;
 /** A shutdown waits this long for the task that is being failed. Another worker would call its errbacks again. */
 const CLOSE_MS = 2000;
 const LOST = lostForGood('Its worker died while it ran.');

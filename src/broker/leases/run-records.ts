@@ -34,6 +34,9 @@ export function recordName({ id, task, queue, startedAtMs }: RunFacts, serial: n
   return JSON.stringify([id, task, queue, startedAtMs, serial]);
 }
 
+/** A worker that counts as dead may only be cut off or frozen. It gets this many further leases to return. */
+export const GRACE_LEASES = 10;
+
 export class RunRecords {
   readonly #redis: RedisPort;
   readonly #keys: BrokerKeys;

@@ -13,7 +13,6 @@ import type { JobStore } from '../../../src/features/jobs/store/access/store.ts'
 import { CANCELLED } from '../../../src/features/jobs/store/lifecycle/finish.ts';
 import { series } from '../../../src/features/jobs/store/resumes/current-job.ts';
 import { Reconciler } from '../../../src/features/jobs/upkeep/reconcile.ts';
-import { Upkeep } from '../../../src/features/jobs/upkeep/upkeep.ts';
 import { reconcilePorts } from '../../../src/manager/reconcile-ports.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
@@ -260,20 +259,25 @@ describe('without a manager, the upkeep', () => {
     }
   });
 
-  test("fails a job that was lost with its worker in the next round, and notifies the job's canvas", async () => {
+  test.each([
+    ['was recovered', () => port.command('ZADD', broker.runners, 1, 'dead')],
+    ['is still registered', () => port.command('ZADD', broker.members, 1, 'dead')],
+  ])('fails a lost job and notifies its canvas only after the grace, if its worker %s', async (fate, endGrace) => {
     const id = await startedJob('dead');
     const name = recordName({ id, task: 't.add', queue: 'celery', startedAtMs: Date.now() }, 1);
     await port.command('HSET', broker.runRecords('dead'), name, '');
     await port.command('ZADD', broker.runners, '+inf', 'dead');
+    if (fate === 'is still registered') await port.command('ZADD', broker.members, Date.now() / 1000 - 60, 'dead');
     const notified = new Map<string, string>();
-    const ports = reconcilePorts(app, store, backend);
-    const upkeep = new Upkeep({ ...ports, follow: async (task, error) => void notified.set(task.id, error.exc_type) });
-    await until('the failure', async () => {
-      await store.delete(...((await port.command('KEYS', store.keys.upkeep('turn', '*'))) as string[]));
-      await upkeep.round(new AbortController().signal);
-      return (await endOf(id)) === 'failed';
+    const reconciler = new Reconciler({
+      ...reconcilePorts(app, store, backend),
+      follow: async (task, error) => void notified.set(task.id, error.exc_type),
     });
-    expect(notified.get(id)).toBe('WorkerLostError');
+    await until('the job to show as failed', async () => (await manager.getJob(id)).status === 'failed');
+    expect([await reconciler.reconcile(id), await endOf(id), notified.size]).toEqual([null, null, 0]);
+    await endGrace();
+    expect(await reconciler.reconcile(id)).toBe('fail lost');
+    expect([await endOf(id), notified.get(id)]).toEqual(['failed', 'WorkerLostError']);
   });
 });
 

@@ -3,6 +3,8 @@
  * pace: the upkeep, a manager's check of unfinished jobs, and a purge. Any number of them may work on a job at once.
  */
 import { brokerSettings } from '../../../broker/base/settings.ts';
+import { leaseClock } from '../../../broker/leases/lease-clock.ts';
+import { GRACE_LEASES, RunRecords, type RecordedRun } from '../../../broker/leases/run-records.ts';
 import type { Config } from '../../../config/config.ts';
 import { IllegalStateError } from '../../../errors.ts';
 import { PythonError, storedException } from '../../../protocol/exceptions.ts';
@@ -10,6 +12,7 @@ import { FAILURE, REVOKED, SUCCESS } from '../../../protocol/states.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
 import type { InspectedJob } from '../store/access/actions.ts';
 import { Members } from '../store/access/members.ts';
+import type { StoredJob } from '../store/access/store.ts';
 import { isCancelled, nowIso, parseTimestamp } from '../store/format/meta.ts';
 import { PAUSE_GRACE_MS, statusOf } from '../store/format/status.ts';
 import { endExpired, isExpiry, hasStartedOrPaused } from '../store/lifecycle/expiry.ts';
@@ -52,6 +55,7 @@ export class Reconciler {
         await store.terminate(id);
       facts.isRevoked = true;
     }
+    if (nextRepair(facts) === 'fail lost') facts.mayReturn = await this.#mayReturn(job.stored);
     const repair = nextRepair(facts);
     await this.#apply(repair, job, successor ?? job);
     return repair;
@@ -64,6 +68,17 @@ export class Reconciler {
     await store.revoke([id]).catch((error: unknown) => {
       logger.warn(`Job ${id} is cancelled, but no worker could be asked to send taskRevoked`, { error });
     });
+  }
+
+  async #mayReturn({ id, record }: StoredJob): Promise<boolean> {
+    const { broker, config } = this.#ports;
+    const [{ keys }, grace] = [brokerSettings(config, 'write'), GRACE_LEASES * config.celeriacLeaseSeconds];
+    // If no worker is left to recover the instance, the grace counts from the end of its lease.
+    const leaseEnd = await broker.command('ZSCORE', keys.members, record?.instance ?? '');
+    if (leaseEnd !== null) return Number(leaseEnd) + grace > leaseClock() / 1000;
+    const records = new RunRecords(broker, keys);
+    const isOwn = (run: RecordedRun): boolean => run.id === id;
+    return !(await records.ofDead(grace)).some(isOwn) && (await records.all()).some(isOwn);
   }
 
   #apply(repair: Repair | null, job: Job, successor: Job): Promise<unknown> | undefined {
@@ -119,6 +134,7 @@ export class Reconciler {
       hasSuccessorEnded: false,
       isCancelled: isCancelled(meta),
       isRevoked: false,
+      mayReturn: false,
       isMessageLoss: state?.status === FAILURE && storedException(state.result)?.exc_type === IllegalStateError.name,
       isMessageGone: false,
       isReadable: meta !== null && state !== null && stored.problems.length === 0,

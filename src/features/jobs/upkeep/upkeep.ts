@@ -3,8 +3,6 @@
  * longest for their check. A check completes the job's end (reconcile.ts), or else keeps or releases it, renews what it needs
  * (renewals.ts), and looks for its message (lost-jobs.ts). A process may die at any point of a round, because the next check of each job does it all again.
  */
-import { brokerSettings } from '../../../broker/base/settings.ts';
-import { RunRecords } from '../../../broker/leases/run-records.ts';
 import type { Config } from '../../../config/config.ts';
 import { isOutage } from '../../../redis/base/classify-error.ts';
 import { takeTurn } from '../../../redis/base/turn.ts';
@@ -114,16 +112,7 @@ export class Upkeep {
       if (ids.length > 0) await this.#checkAll(await this.#kept.read(ids));
       if (ids.length < PAGE_SIZE) break;
     }
-    await this.#checkRunsOfDead();
     return true;
-  }
-
-  /** The canvas of a job that was lost with its worker must not wait until that job's check is due. */
-  async #checkRunsOfDead(): Promise<void> {
-    const { broker, config } = this.#ports;
-    const runs = await new RunRecords(broker, brokerSettings(config, 'write').keys).ofDead(0);
-    for (let from = 0; from < runs.length; from += PAGE_SIZE)
-      await this.#checkAll(await this.#kept.read(runs.slice(from, from + PAGE_SIZE).map(({ id }) => id)));
   }
 
   /**

@@ -7,6 +7,7 @@
  *   was failed by a purge, and has not ended                           finish failure
  *   is cancelled, and is shelved or was lost with its worker           finish idle cancel
  *   has no final status                                                none
+ *   was acknowledged early, and its worker may yet return              none
  *   was acknowledged early, and its worker has died                    fail lost
  *   was cancelled, and no revoke was sent                              revoke
  *   was cancelled without a state, between two runs or with no message finish cancel
@@ -39,6 +40,8 @@ export interface EndFacts extends JobFacts {
   readonly isCancelled: boolean;
   /** True if the broker lists the job as revoked. */
   readonly isRevoked: boolean;
+  /** True if its worker counts as dead, but may only be cut off, and is within its grace. */
+  readonly mayReturn: boolean;
   /** True if the state is the failure of a job without a message. */
   readonly isMessageLoss: boolean;
   /** True if two searches have missed the job's message. */
@@ -64,7 +67,7 @@ export function nextRepair(facts: EndFacts): Repair | null {
       return 'finish idle cancel';
   }
   if (status === null || !FINAL_STATUSES.has(status)) return null;
-  if (isLost(facts, status)) return 'fail lost';
+  if (isLost(facts, status)) return facts.mayReturn ? null : 'fail lost';
   if (status === 'cancelled' && facts.isCancelled && !hasEnded && !isResumed) {
     if (!facts.isRevoked) return 'revoke';
     if (state !== REVOKED && (facts.isWaiting === true || isMessageGone)) return 'finish cancel';
