@@ -39,7 +39,8 @@ export function prepareRequire(file: string): boolean {
   return true;
 }
 
-const INSTALL = 'install tsx in the project, so that its package.json names it';
+const INSTALL =
+  'install tsx in the project, so that its package.json names it (see "TypeScript" in docs/run/deploying.md)';
 
 /** Advice for the user when Node.js cannot load any TypeScript file. */
 export const TYPESCRIPT_ADVICE = `this Node.js does not run TypeScript by itself; ${INSTALL}, or compile the module first`;
