@@ -204,7 +204,7 @@ describe.each(['async', 'solo', 'prefork', 'threads'])('in the pool %s, an uncau
 
   if (pool === 'async')
     test.each([
-      ['untidy.spawn', 'softTimeLimit', 'AbortError', 'SUCCESS'],
+      ['untidy.spawn', 'softTimeLimit', 'AbortError', 'FAILURE'],
       ['untidy.listener', 'timeLimit', 'RangeError', 'FAILURE'],
     ])('of %s at its %s spares another task', async (task, limit, error, state) => {
       const { result } = await besideAnother(task, error, { [limit]: 0.1 }, () => undefined);
