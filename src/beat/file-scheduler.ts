@@ -180,11 +180,13 @@ export class FileScheduler implements Scheduler {
     { lastRunAt }: EntryRuns,
     { startedAt = Infinity, reportedAt, entries }: BeatReport,
   ): boolean {
+    const wasDue = (at: number): boolean =>
+      at > lastRunAt && this.#checkDue({ entry, since: lastRunAt, checkAt: at }, at).isDue;
+    if (startedAt <= lastRunAt) return false;
     // An entry of that name is this one, another region's, or another version. Only the last leaves it overdue for long.
-    const at = entries.some(({ name }) => name === entry.name) ? reportedAt - DEPLOY_MS : this.#now();
-    return (
-      startedAt > lastRunAt && at > lastRunAt && this.#checkDue({ entry, since: lastRunAt, checkAt: at }, at).isDue
-    );
+    if (entries.some(({ name }) => name === entry.name)) return wasDue(reportedAt - DEPLOY_MS);
+    // A beat that has only just come back from the same downtime has replaced nothing either.
+    return wasDue(reportedAt) && !(Math.abs(this.#now() - startedAt) < DEPLOY_MS && wasDue(startedAt));
   }
 
   /** Returns true if this beat is to send the run. Otherwise another beat has it, or Redis is unavailable. */

@@ -225,6 +225,20 @@ describe('a nightly entry that has missed a run, in a beat without a file,', () 
     expect(await queued()).toBe(1);
   });
 
+  test.each([
+    ['is still down', false],
+    ['comes back first', true],
+  ])('is sent if a beat with other entries was down with its own, and %s', async (_when, isBack) => {
+    const stopOwn = await deploy(nightly());
+    now += HOUR;
+    await stopOwn();
+    await runFor(1, {});
+    now += 22 * HOUR;
+    if (isBack) await runFor(0.02, {});
+    await start(nightly());
+    expect(await queued()).toBe(1);
+  });
+
   test('is sent if a beat with other entries was running beside its own', async () => {
     const stopOther = await deploy({});
     now += HOUR;
