@@ -16,6 +16,7 @@ import { lineageOf } from './lineage.ts';
 import {
   checkGetOptions,
   isUnbounded,
+  seenReady,
   type GetOptions,
   type ResultBase,
   type ResultOrigin,
@@ -85,7 +86,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
       });
       reportWait(waiting);
       const meta = await this.#withTimeoutReason(this.#withLongWaitCheck(waiting, timeout), timeout);
-      const value = valueOf(meta, this.#ports.errors);
+      const value = valueOf(this.#seen(meta), this.#ports.errors);
       if (propagate && PROPAGATE_STATES.has(meta.status)) throw value;
       return value as Result;
     };
@@ -96,6 +97,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
 
   /** Differs from Celery, whose `assert_will_not_block` (result.py, 5.6.3) refuses every wait inside a task. @internal */
   refuseEndlessWait(isParent = false): void {
+    if (seenReady.has(this)) return;
     if (!isParent && this.#origin !== null) this.#ports.ignored?.onEndlessWait(this.#origin);
     const run = slotOwnerOf(findCurrentTask());
     if (run === undefined || isLate(run)) return;
@@ -103,6 +105,14 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
     const reason = `task "${run.name}" would keep its slot while get() waits for a call that it has sent, so a backlog would stop the worker`;
     const fix = 'Use task.call(name, signature), which frees the slot, or a chain or chord';
     throw withoutAutoretry(new IllegalStateError(`${reason}. ${fix}`));
+  }
+
+  #seen(meta: TaskMeta): TaskMeta {
+    if (READY_STATES.has(meta.status)) seenReady.add(this);
+    // After a success, the tasks before it have ended too.
+    if (meta.status === SUCCESS)
+      for (let each = this.parent; each && !seenReady.has(each); each = each.parent) seenReady.add(each);
+    return meta;
   }
 
   /** Returns the result object that sending this task returned, by which the app knows the call. */
@@ -208,7 +218,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
 
   /** Returns all stored metadata of the task. The status is PENDING if nothing is stored. */
   async meta(): Promise<TaskMeta> {
-    return received(await (await this.#ports.backend()).fetch(this.id));
+    return received(this.#seen(await (await this.#ports.backend()).fetch(this.id)));
   }
 
   /** Deletes the stored result and the results of its parents. */

@@ -1,7 +1,14 @@
 /** The result of a group: the results of its tasks under one id. Counterpart: celery/result.py GroupResult, 5.6.3. */
 import type { ResultTuple } from '../protocol/result-meta.ts';
 import { unlessParentFails } from './parent-failures.ts';
-import { checkGetOptions, isUnbounded, type GetOptions, type ResultBase, type ResultPorts } from './result-base.ts';
+import {
+  checkGetOptions,
+  isUnbounded,
+  seenReady,
+  type GetOptions,
+  type ResultBase,
+  type ResultPorts,
+} from './result-base.ts';
 import { ResultSet } from './result-set.ts';
 import { tupleOf } from './result-tuple.ts';
 import { valueOf } from './value.ts';
@@ -54,7 +61,7 @@ export class GroupResult<Results extends readonly unknown[] = readonly unknown[]
   /** Only the start of its chain knows who has sent the group. @internal */
   override refuseEndlessWait(isParent = false): void {
     super.refuseEndlessWait(isParent);
-    this.parent?.refuseEndlessWait?.(true);
+    if (!this.results.every((result) => seenReady.has(result))) this.parent?.refuseEndlessWait?.(true);
   }
 
   /** Returns the results of the members. */

@@ -52,6 +52,9 @@ export function isUnbounded({ timeout, signal }: GetOptions): boolean {
   return timeout == null && signal == null;
 }
 
+/** The results that the program has seen finished. Their `get()` does not wait, and so is never refused. */
+export const seenReady = new WeakSet<object>();
+
 const GET_OPTIONS = ['timeout', 'propagate', 'signal', 'onUpdate', 'followParents', 'intermediate'];
 const UNITS: Readonly<Record<string, string>> = { timeout: ', in seconds' };
 

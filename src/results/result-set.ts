@@ -4,6 +4,7 @@ import { FAILURE, READY_STATES, SUCCESS } from '../protocol/states.ts';
 import {
   checkGetOptions,
   isUnbounded,
+  seenReady,
   type GetOptions,
   type ResultBase,
   type ResultPorts,
@@ -136,7 +137,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
 
   /** The members cannot check this themselves, because the set waits for each with a signal. @internal */
   refuseEndlessWait(isParent = false): void {
-    for (const result of this.results) result.refuseEndlessWait?.(isParent);
+    if (!seenReady.has(this)) for (const result of this.results) result.refuseEndlessWait?.(isParent);
   }
 
   /** @internal */
@@ -153,6 +154,7 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
       if (meta instanceof Error) throw meta;
       return meta.status;
     });
+    if (states.every((state) => READY_STATES.has(state))) for (const result of members) seenReady.add(result);
     let at = 0;
     return members.flatMap((result) => eagerStates.get(result) ?? states.slice(at, (at += result.taskIds().length)));
   }

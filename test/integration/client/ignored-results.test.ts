@@ -6,6 +6,7 @@ import { AsyncResult } from '../../../src/results/async-result.ts';
 import type { ResultBase } from '../../../src/results/result-base.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
+import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
 const server = useRedis();
@@ -118,6 +119,18 @@ describe('inside a task', () => {
     });
     await expect(outcome).rejects.toThrow(/task "parent" would keep its slot .* Use task\.call/u);
     expect(errors).toEqual(canvases('plain').map(() => expect.stringContaining('Use task.call')));
+  });
+
+  test('a call that the task has seen finished gives its result without a timeout', async () => {
+    open();
+    const values = await run(async () => {
+      const [polled, awaited] = [await group([s('plain')]).applyAsync(), await s('plain').applyAsync()];
+      const chained = await chain(s('plain'), s('plain').set({ immutable: true })).applyAsync();
+      await until('the group', () => polled.ready());
+      await Promise.all([awaited.get({ timeout: 60 }), chained.get({ timeout: 60 })]);
+      return Promise.all([polled, polled.results[0], awaited, chained, chained.parent].map((result) => result?.get()));
+    });
+    expect(values).toEqual([[1], 1, 1, 1, 1]);
   });
 
   test('a wait is allowed with a timeout or signal, for the call of another sender, and after the run', async () => {
