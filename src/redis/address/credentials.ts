@@ -12,7 +12,7 @@ import { resolve } from 'node:path';
 import { BroadcastChannel, getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 import type { CredentialProvider } from '../../config/kinds.ts';
 import { tryLenientJson } from '../../config/lenient-json.ts';
-import { readText } from '../../config/read-text.ts';
+import { decodeSecret, readText } from '../../config/read-text.ts';
 import { BrokerConnectionError, ConfigError } from '../../errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
@@ -156,8 +156,11 @@ async function fromFile(path: string): Promise<Credentials> {
   const bytes = await readFile(path).catch((cause: unknown) => {
     throw new ConfigError(`cannot read "${path}" (${String((cause as NodeJS.ErrnoException).code)})`, { cause });
   });
-  const text = readText(path, bytes).trim();
+  const text = decodeSecret(bytes).trim();
   const value = tryLenientJson(text);
+  // An invalid byte is an error only in the login itself, and not in a note beside it.
+  const login = isObjectNotArray(value) && 'password' in value ? [value['username'], value['password']] : [text];
+  if (login.join().includes('\uFFFD')) readText(path, bytes);
   if (/^(?:\{\s*["“”„«]|```\w*\n)/u.test(text)) {
     if (value instanceof Error) throw new Error(`"${path}" starts like JSON but is not valid JSON: ${value.message}`);
     return validateCredentials(value);
