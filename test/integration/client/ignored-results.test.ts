@@ -128,7 +128,9 @@ describe('inside a task', () => {
       const chained = await chain(s('plain'), s('plain').set({ immutable: true })).applyAsync();
       await until('the group', () => polled.ready());
       await Promise.all([awaited.get({ timeout: 60 }), chained.get({ timeout: 60 })]);
-      return Promise.all([polled, polled.results[0], awaited, chained, chained.parent].map((result) => result?.get()));
+      return Promise.all(
+        [polled, polled.results[0], awaited, chained, chained.parent].map(async (result) => result?.get()),
+      );
     });
     expect(values).toEqual([[1], 1, 1, 1, 1]);
   });
