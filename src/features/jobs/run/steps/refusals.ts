@@ -4,16 +4,16 @@ import { withoutAutoretry } from '../../../../tasks/retry.ts';
 import type { ActivityKind } from '../tree/activity.ts';
 import type { Block } from '../tree/block.ts';
 
+const BIND_ADVICE = 'If a queue or pool calls it, wrap that callback in AsyncResource.bind() of node:async_hooks';
+const QUEUE_ADVICE = `${BIND_ADVICE}, or use the queue inside its items`;
+
 export function duplicateError(name: string, kind?: ActivityKind): IllegalStateError {
   const advice =
     kind === 'value'
       ? 'A value or a default uses up its name. In a loop of reminders, number the names, or give no default and catch the TimeoutError'
-      : "In a loop, add the item's id to the name. To try several steps again, put them into one step";
+      : `In a loop, add the item's id to the name. To try several steps again, put them into one step. ${BIND_ADVICE}`;
   return new IllegalStateError(`step "${name}" is used twice in one run. ${advice}`);
 }
-
-const QUEUE_ADVICE =
-  'If a queue or pool calls it, wrap that callback in AsyncResource.bind() of node:async_hooks, or use the queue inside its items';
 
 export function secondLoopError(kind: string): IllegalStateError {
   const text = `a second ${kind} has started in the same handler, step or item, and could get the progress of the first. Give each a step of its own: task.step(name, () => ...). To restart a ${kind} that has failed, give its step the option maxRetries. ${QUEUE_ADVICE}`;
