@@ -28,7 +28,7 @@ function start(project: Project, broker: string): ReturnType<typeof startWorker>
   const written = project
     .read('moved/count.ts')
     .replace('= false', '= true')
-    .replace(/throw .*/u, 'return calls.map(() => calls.length);');
+    .replace(/throw .*/u, 'return () => calls.length;');
   project.write('moved/count.ts', written);
   expect(written).toContain('a -c of at least size');
   return startWorker({ broker }, { app: project.path('tasks.ts'), args: ['-c', '50'], env: project.env });
