@@ -37,10 +37,10 @@ export class ItemSteps {
     this.#unsaved.set(block.path, { ...item, block, isConcurrent });
   }
 
-  /** Call this when a step starts in the context of `block`. Returns true if it may belong to another item. */
+  /** Call this when a step starts in the context of `block`. Returns true if it may belong to an item other than that of `block`. */
   noteStep(block: Block): boolean {
     const item = this.#unsaved.get(block.nearest('item')?.path ?? '');
-    if (item === undefined) return false;
+    if (item === undefined) return this.#unsaved.values().some(({ block: other }) => other.activity.isOpen);
     for (const { block: other, number } of this.#unsaved.values()) {
       if (!other.activity.isOpen || block.isWithin(other) || other.activity.isWaiting) continue;
       item.from = Math.min(item.from, number);

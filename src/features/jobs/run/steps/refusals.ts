@@ -15,6 +15,11 @@ export function duplicateError(name: string, kind?: ActivityKind): IllegalStateE
   return new IllegalStateError(`step "${name}" is used twice in one run. ${advice}`);
 }
 
+export function deletedError(name: string): IllegalStateError {
+  const text = `step "${name}" has finished in the async context of an item, and was deleted with it. ${BIND_ADVICE}. To run it again, give it a new name`;
+  return withoutAutoretry(new IllegalStateError(text));
+}
+
 export function secondLoopError(kind: string): IllegalStateError {
   const text = `a second ${kind} has started in the same handler, step or item, and could get the progress of the first. Give each a step of its own: task.step(name, () => ...). To restart a ${kind} that has failed, give its step the option maxRetries. ${QUEUE_ADVICE}`;
   return withoutAutoretry(new IllegalStateError(text));

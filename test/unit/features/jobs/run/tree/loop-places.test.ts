@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import { STANDARD_KEYS as keys } from '../../../../../../src/features/jobs/store/format/keys.ts';
 import { FORMAT_FIELD } from '../../../../../../src/features/jobs/store/format/journal-fields.ts';
 import { Progress } from '../../../../../../src/features/jobs/store/journal/call-progress.ts';
-import { Pause, type TaskContext } from '../../../../../../src/index.ts';
+import { IllegalStateError, Pause, type TaskContext } from '../../../../../../src/index.ts';
 import { fail, newJob, upTo } from '../runs.ts';
 
 type Loop = (task: TaskContext, each: (n: number) => unknown) => Promise<unknown>;
@@ -277,4 +277,45 @@ describe('a step that a queue starts in the context of another running item', ()
       expect(Object.keys(fields).filter((field) => field.includes('charge') || field.includes('held'))).toEqual([]);
     },
   );
+});
+
+describe('a step that a queue moves between the handler and an item', () => {
+  /** The handler's step `charge` runs in the context of an item, which is then saved. */
+  async function chargeInItem(task: TaskContext): Promise<void> {
+    const [pool, charged] = [Promise.withResolvers<Pool>(), Promise.withResolvers()];
+    const each = () => (pool.resolve(openPool()), charged.promise);
+    await Promise.all([
+      task.step('rows', () => task.processWithCheckpoints([1], each)),
+      pool.promise.then((queued) => queued(() => task.step('charge', () => 1))).then(charged.resolve),
+    ]);
+  }
+
+  test('is refused once it was deleted with the item, whatever is caught', async () => {
+    const run = newJob({ job: true, autoretryFor: [IllegalStateError] });
+    await expect(run((task) => chargeInItem(task).then(fail))).rejects.toThrow('refused');
+    const again = run((task) => task.step('charge', fail).catch(String));
+    await expect(again).rejects.toThrow(/step "charge" has finished.*AsyncResource\.bind\(\)/u);
+    await expect(again).rejects.toBeInstanceOf(IllegalStateError);
+  });
+
+  test('leaves its name to a later item', async () => {
+    const run = newJob();
+    await run(chargeInItem);
+    const later = run((task) =>
+      task.processWithCheckpoints([2], () => task.step('charge', () => 2), { collect: true }),
+    );
+    expect(await later).toMatchObject({ results: [2] });
+  });
+
+  test("is replayed in the handler's context while its item runs", async () => {
+    const run = newJob();
+    const send = (task: TaskContext, work: () => number) => task.step('send', work);
+    const first = run((task) => task.processWithCheckpoints([1], () => send(task, () => 7).then(fail)));
+    await expect(first).rejects.toThrow('refused');
+    const second = run((task) => {
+      const queued = openPool();
+      return task.processWithCheckpoints([1], () => queued(() => send(task, fail)), { collect: true });
+    });
+    expect(await second).toMatchObject({ results: [7] });
+  });
 });
