@@ -118,6 +118,6 @@ export type { LimitOptions, PythonLock, UniqueOptions } from './tasks/options/fe
 export type { ResourceLimits } from './tasks/options/resource-limits.ts';
 export type { WireOptions } from './tasks/options/send-options.ts';
 export type { StandardSchema } from './tasks/arguments/standard-schema.ts';
-export type { AnyKwargs, DefineTask } from './tasks/options/typing.ts';
+export type { AnyKwargs, DefineJob, DefineTask } from './tasks/options/typing.ts';
 export type { PoolName } from './worker/pool/create.ts';
 export type { StopMode } from './worker/worker.ts';

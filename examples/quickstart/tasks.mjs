@@ -13,8 +13,8 @@ export const add = app.task('tasks.add', (x, y) => x + y);
 export const shout = app.task('tasks.shout', (text) => text.toUpperCase());
 
 // A job. It can be paused between any two steps, and resumed from there on any worker.
-export const count = app.task('jobs.count', { bind: true, job: true }, async (task, steps) => {
+export const count = app.job('jobs.count', async (task, steps) => {
   task.log.info(`counts to ${steps}`);
   const items = Array.from({ length: steps }, (_, step) => step);
-  return task.processWithCheckpoints(items, () => new Promise((resolve) => setTimeout(resolve, 50)), { every: 1 });
+  return task.each('count', items, () => new Promise((resolve) => setTimeout(resolve, 50)), { every: 1 });
 });

@@ -16,11 +16,9 @@ interface VideoJob {
   output_path: string;
 }
 
-export const processVideo = app.task(
+export const processVideo = app.job(
   'tasks.video_processing.process_video_task',
   {
-    bind: true,
-    job: true, // can be paused, and resumes at the frame where it stopped
     onSuccess: (task, result) => task.log.info('rendered', { result }),
     onFailure: (task) => rm((task.request.args[0] as VideoJob).output_path, { force: true }),
   },
@@ -28,7 +26,7 @@ export const processVideo = app.task(
     const track = await task.step('analyse', async () => {
       // The frames are too large to store, so a resumed step cuts them again.
       const frames = await cutFrames(input_path, task.signal);
-      const { results } = await task.processWithCheckpoints(frames, findAthlete, {
+      const { results } = await task.each('frames', frames, findAthlete, {
         collect: true,
         message: (_frame, index, total) => `Analysing frame ${index + 1} of ${total}`,
       });

@@ -23,7 +23,7 @@ const payBack = app.task('payments.pay_back', { ...retried, job: true }, async (
 });
 
 /** Waits up to three days for a manager's decision. Meanwhile the job uses no slot, and survives deploys. */
-const refund = app.task('payments.refund', { bind: true, job: true }, async (task, orderId: number) => {
+const refund = app.job('payments.refund', async (task, orderId: number) => {
   // The console shows this step's result to the manager who decides.
   await task.step('ask', async () => {
     const [order] = await sql`SELECT article, total, email FROM orders WHERE id = ${orderId}`;

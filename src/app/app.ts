@@ -20,7 +20,7 @@ import type { OperationsPorts } from '../operations/base/ports.ts';
 import type { Whereabouts, WhyOptions } from '../operations/state/task-location.ts';
 import type { Middleware } from '../tasks/context/middleware.ts';
 import { optionTable } from '../tasks/options/table.ts';
-import type { DefineTask } from '../tasks/options/typing.ts';
+import type { DefineJob, DefineTask } from '../tasks/options/typing.ts';
 import { defineTask } from '../tasks/task.ts';
 import { TaskContext } from './context.ts';
 import { Control } from './control.ts';
@@ -102,6 +102,16 @@ export class Celeriac extends CoreApp {
     const definition = defineTask(name, options, handler, this.registry.optionTable, this[appParts].middleware);
     this.registry.register(definition);
     return new Task(definition, this[appParts].taskPorts);
+  };
+
+  /**
+   * Defines a job: a task with steps, progress and a log, which can be paused and resumed. It is {@link task} with the options
+   * `bind` and `job`. Not in Celery. Example:
+   * `app.job('orders.pay', (task, id: number) => task.step('charge', () => charge(id)))`
+   */
+  readonly job: DefineJob<TaskContext<Celeriac>, ClientTask> = (name: string, ...rest: unknown[]) => {
+    const [options, handler] = rest.length === 2 ? rest : [{}, rest[0]];
+    return this.task(name, { bind: true, job: true, ...(options as object) }, handler as never) as never;
   };
 
   /**

@@ -247,3 +247,18 @@ export async function defaults(self: TaskContext<App>): Promise<void> {
   // @ts-expect-error -- a default needs a timeout
   await self.waitFor('paid', { default: false });
 }
+
+export async function lists(self: TaskContext<App>): Promise<void> {
+  const { results } = await self.each('double', [1, 2], (n) => n * 2, { collect: true });
+  proof<Same<typeof results, readonly number[]>>();
+  const { state } = await self.each('sum', new Set([1]), (n, _index, totals) => (totals.sum += n), {
+    state: { sum: 0 },
+  });
+  proof<Same<typeof state, { sum: number }>>();
+  const source = { start: 0, read: (after: number) => [{ id: after + 1 }], cursorOf: (row: { id: number }) => row.id };
+  await self.each('rows', source, (row) => proof<Same<typeof row, { id: number }>>());
+  await self.each('inline', { start: '', read: (after) => [after], cursorOf: (row) => row }, (row) => row.length);
+  await self.each('mail', ['ann'], (name) => name.length, { concurrency: 2 });
+  // @ts-expect-error -- the steps inside an item take the retry options
+  await self.each('retried', [1], (n) => n, { maxRetries: 2 });
+}

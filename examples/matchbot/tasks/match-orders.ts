@@ -10,9 +10,8 @@ type Order = Record<'item' | 'quantity' | 'date', string | null>;
 type Article = Record<'item', string | null>;
 export type Match = Order & { article: Found };
 
-export const matchOrders = app.task(
+export const matchOrders = app.job(
   'app.tasks.matching.match_orders',
-  { bind: true, job: true },
   async (task, [orders, articles]: [Table<Order>, Table<Article>]): Promise<Table<Match>> => {
     const names = articles.rows.map(({ item }) => item ?? '');
     const model = byMeaning(names, task.signal);
@@ -27,9 +26,7 @@ export const matchOrders = app.task(
       return batch.map((order, index) => ({ ...order, article: found[index] as Found }));
     };
     // Checkpoints avoid paying for finished batches again after a crash or a pause.
-    const { results } = await task.step('match', () =>
-      task.processWithCheckpoints(inBatches(orders.rows, 4), match, { collect: true, every: 1 }),
-    );
+    const { results } = await task.each('match', inBatches(orders.rows, 4), match, { collect: true, every: 1 });
     return { rows: results.flat(), leftOut: orders.leftOut };
   },
 );

@@ -5,12 +5,13 @@ import { countBroken, profileOf, rulesOf, saveRules } from '../database/customer
 import { suggestRules } from '../language-model/client.ts';
 import type { Finding } from '../rules.ts';
 
-/** A job. After a pause, a timeout or a failure, it resumes at the first attribute that has no rules yet. */
-export const generateRules = app.task(
+/**
+ * A job. After a pause, a timeout or a failure, it resumes at the first attribute that has no rules yet.
+ * Python's job manager reads that position, so the list is outside any step, and not in `task.each`.
+ */
+export const generateRules = app.job(
   'app.tasks.data_profiling.generate_rules',
   {
-    bind: true,
-    job: true,
     autoretryFor: [APIConnectionError, InternalServerError, RateLimitError],
     retryBackoff: true,
     maxRetries: 10,

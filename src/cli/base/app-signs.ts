@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path';
 const CELERIAC = /celeriac/iu;
 /** Signs of an app that comes from a package or a path alias, whose source is not read. */
 const APP_SIGNS = [
-  /\.task\s*[(<]/u,
+  /\.(?:task|job)\s*[(<]/u,
   /\bexports?\b(?:[^;\n(]*|\s*=?\s*\{[^}]*)\b(?:app|celery)\b/u,
   /\bexport\s*(?:\*|\{[^}]*\})\s*from\s*['"][^.]/u,
 ];

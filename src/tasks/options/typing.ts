@@ -199,6 +199,29 @@ export interface DefineTask<Context, Kind extends TaskKind> {
   ): ApplyKind<Kind, WithoutContext<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
 }
 
+/** The overloads of `app.job`: those of `app.task` with `bind: true`, which it sets together with `job`. */
+export interface DefineJob<Context, Kind extends TaskKind> {
+  /** The handler receives the running task, followed by the arguments. */
+  <Handler extends AnyBoundHandler<Context>>(
+    name: string,
+    handler: Handler,
+  ): ApplyKind<Kind, WithoutFirst<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
+
+  /** With a schema, the handler receives the running task and the validated object. */
+  <Schema extends StandardSchema, Returned>(
+    name: string,
+    options: Omit<OtherOptions<Context>, 'job'> & { readonly args: Schema },
+    handler: (task: Context, input: SchemaOutput<Schema>) => Returned,
+  ): ApplySchema<Kind, Schema, Returned>;
+
+  /** With options. */
+  <Handler extends AnyBoundHandler<Context>>(
+    name: string,
+    options: Omit<OtherOptions<Context>, 'job'> & { readonly args?: never },
+    handler: Handler,
+  ): ApplyKind<Kind, WithoutFirst<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
+}
+
 /**
  * The arguments that a signature can be created with: any suffix of the task's arguments, because the previous task in
  * a chain may supply the leading ones. Optional arguments can be omitted.

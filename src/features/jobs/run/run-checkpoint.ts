@@ -127,7 +127,7 @@ export class RunCheckpoint extends Checkpoint {
     if (this.#writer === writer || (writer === 'either' && first !== 'loop')) return true;
     if (writer !== 'loop' && (this.#hasLoopThrown || this.#ports.stop.reason !== undefined)) return false;
     const cure = [first, writer].includes('loop')
-      ? 'Put each list and cursor into a step, with the current file, table or pass in its name'
+      ? 'Use task.each(name, source, fn) for each list and cursor, with the current file, table or pass in its name'
       : 'Set the option checkpointOnProgress to false, and save each position yourself';
     const text = `both ${WRITERS[first]} and ${WRITERS[writer]} keep the position of "${this.#task.name}", so its next run could skip work. ${cure}`;
     const error = withoutAutoretry(new IllegalStateError(text));

@@ -117,7 +117,7 @@ describe.each(['pause', 'failure'] as const)('with a %s before row 2', (stop) =>
 
     test('fails the job before it skips a row', async () => {
       await expect(play((task) => eachFile(task, (file) => sendFile(task, file)))).rejects.toThrow(
-        'Put each list and cursor into a step',
+        'Use task.each(name, source, fn) for each list and cursor',
       );
       expect(sent).toEqual([0, 1]);
     });

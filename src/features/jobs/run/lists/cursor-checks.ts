@@ -15,19 +15,19 @@ export function checkCursor(task: ValueOwner, cursor: unknown, text: string, has
   const pairs = [...partsOf(cursor, loadsAsText(text))];
   if (!hasProgress && pairs.some(([given]) => types.isDate(given)))
     throw new TypeError(
-      'processWithCursor: the cursor contains a Date, which drops the microseconds of a database, so read would skip or repeat rows. ' +
+      'cursor: the cursor contains a Date, which drops the microseconds of a database, so read would skip or repeat rows. ' +
         'Select the time as text, and use that in cursorOf',
     );
   const changed = pairs.find(([given, stored]) => typeOf(given) !== typeOf(stored));
   if (changed === undefined) return null;
   const type = typeOf(changed[0]);
-  warnOnce(task, `processWithCursor: after a pause or retry, ${changeOf(type)}`);
+  warnOnce(task, `cursor: after a pause or retry, ${changeOf(type)}`);
   return type;
 }
 
 export function nothingReadError(changedType: string): TypeError {
   return new TypeError(
-    `processWithCursor: read yielded nothing after the saved cursor, although the last run had not reached the end. Probably ${changeOf(changedType)}`,
+    `cursor: read yielded nothing after the saved cursor, although the last run had not reached the end. Probably ${changeOf(changedType)}`,
   );
 }
 

@@ -29,7 +29,7 @@ export interface CursorSource<Item, Cursor> {
   readonly cursorOf: (item: Item) => Cursor;
 }
 
-/** Options of `processWithCursor`: how often it saves the cursor, and how it runs and reports items. */
+/** Options of a cursor: how often it saves the cursor, and how it runs and reports items. */
 export interface CursorOptions<Item, State = undefined> {
   /** Number of items between checkpoints. @defaultValue 1,000 items or one second, whichever comes first */
   readonly every?: number;
@@ -46,7 +46,7 @@ export interface CursorOptions<Item, State = undefined> {
   readonly state?: State;
 }
 
-/** The count and the state that `processWithCursor` returns. */
+/** The count and the state that a cursor returns. */
 export interface CursorResult<State = undefined> {
   /** Number of finished items, including those from earlier runs. */
   readonly processed: number;
@@ -79,7 +79,7 @@ export async function processCursor<Item, Cursor, State>(
   options: CursorOptions<Item, State> = {},
 ): Promise<CursorResult<State>> {
   const { every, total = 0, message = (_item: Item, index: number) => `Processing item ${index + 1}` } = options;
-  const loop = new ItemLoop('processWithCursor', ports, options, write);
+  const loop = new ItemLoop('cursor', ports, options, write);
   checkArguments(source, options);
   const saved = ((await ports.checkpoint.load()) ?? {}) as Saved;
   const state = options.state === undefined ? null : new SharedState<State>(options.state, saved.state);
@@ -119,7 +119,7 @@ export async function processCursor<Item, Cursor, State>(
       for await (const item of items) {
         const own = source.cursorOf(item);
         const text = dumps(own);
-        if (text === 'null') throw new TypeError(`processWithCursor: cursorOf returned nothing for item ${index + 1}`);
+        if (text === 'null') throw new TypeError(`cursor: cursorOf returned nothing for item ${index + 1}`);
         if (text === previous) throw duplicateError((duplicate = text));
         if (index === first) changedType = checkCursor(ports.task, own, text, first + skipped.size > 0);
         previous = text;
@@ -171,17 +171,13 @@ function resumePoint<Item, Cursor>({ start }: CursorSource<Item, Cursor>, { curs
 
 function checkArguments(source: { read?: unknown; cursorOf?: unknown } | undefined, options: object): void {
   if (typeof source?.read !== 'function' || typeof source.cursorOf !== 'function')
-    throw new TypeError(
-      'processWithCursor needs a source: { start, read: (after) => items, cursorOf: (item) => cursor }',
-    );
+    throw new TypeError('cursor: the source must be { start, read: (after) => items, cursorOf: (item) => cursor }');
   if (Reflect.get(options, 'collect') !== undefined)
-    throw new TypeError(
-      'processWithCursor: collect would keep all results in memory. Store them yourself, or use state',
-    );
+    throw new TypeError('cursor: collect would keep all results in memory. Store them yourself, or use state');
 }
 
 function duplicateError(cursor: string): TypeError {
   return new TypeError(
-    `processWithCursor: two items have the cursor ${cursor}, so a resume could skip one. Make cursorOf unique, for example with the row's id, and restart the job`,
+    `cursor: two items have the cursor ${cursor}, so a resume could skip one. Make cursorOf unique, for example with the row's id, and restart the job`,
   );
 }

@@ -21,12 +21,12 @@ export function deletedError(name: string): IllegalStateError {
 }
 
 export function secondLoopError(kind: string): IllegalStateError {
-  const text = `a second ${kind} has started in the same handler, step or item, and could get the progress of the first. Give each a step of its own: task.step(name, () => ...). To restart a ${kind} that has failed, give its step the option maxRetries. ${QUEUE_ADVICE}`;
+  const text = `a second ${kind} has started in the same handler, step or item, and could get the progress of the first. Use task.each(name, source, fn), which gives each its own. To restart a ${kind} that has failed, put it into a step with the option maxRetries. ${QUEUE_ADVICE}`;
   return withoutAutoretry(new IllegalStateError(text));
 }
 
 export function lostLoopError(kind: string): IllegalStateError {
-  const text = `it is unknown to which step or item a ${kind} belongs, so it could get the progress of another. Give it a step of its own. ${QUEUE_ADVICE}`;
+  const text = `it is unknown to which step or item a ${kind} belongs, so it could get the progress of another. Use task.each(name, source, fn). ${QUEUE_ADVICE}`;
   return withoutAutoretry(new IllegalStateError(text));
 }
 

@@ -11,7 +11,7 @@ import { checkValueName } from '../../store/lifecycle/job-values.ts';
 import { encodeResult } from '../outcomes/step-result.ts';
 import type { CallStep } from '../waits/child-calls.ts';
 import type { ValueWait } from '../waits/value-wait.ts';
-import { stepRetryOf, type StepRetry } from './step-retry.ts';
+import { RETRY_OPTIONS, stepRetryOf, type StepRetry } from './step-retry.ts';
 import { snapshot } from '../../../../protocol/snapshot.ts';
 
 /** Options of `task.call` and `task.waitFor`. */
@@ -53,6 +53,18 @@ export function stepWork(name: string, work: unknown, options: unknown): Work {
   throw new TypeError(`step "${name}" needs a function: task.step(name, () => ...)`);
 }
 
+export function eachWork(name: string, loop: () => unknown, work: unknown, options: object = {}): Work {
+  checkName(name, 'task.each(name, items, (item) => ...)');
+  if (typeof work !== 'function')
+    throw new TypeError(`step "${name}" needs a function: task.each(name, items, (item) => ...)`);
+  const retryOption = RETRY_OPTIONS.find((option) => option in options);
+  if (retryOption !== undefined)
+    throw new TypeError(
+      `step "${name}": task.each has no option ${retryOption}. To retry an item, give that option to a step inside it`,
+    );
+  return { kind: 'step', run: loop, retry: undefined };
+}
+
 export function callWork(name: string, signature: unknown, options: unknown): Work {
   checkName(name, 'task.call(name, signature)');
   if (!isSignature(signature))
@@ -76,7 +88,7 @@ export function valueWork(task: TaskContext, name: string, options: unknown): Wo
   const { isEager, calledDirectly } = task.request;
   if (!task.job.isJob)
     throw new IllegalStateError(
-      `step "${name}" waits for a value, which only a job can receive. Set the option job: true`,
+      `step "${name}" waits for a value, which only a job can receive. Define it with app.job`,
     );
   if ((isEager || calledDirectly) && !task.isCapturing)
     throw new IllegalStateError(

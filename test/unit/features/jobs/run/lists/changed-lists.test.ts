@@ -106,7 +106,7 @@ test('a finished list that gets a new page fails if it collects, and otherwise r
   const collect = (page: object[]) =>
     collecting((task) => task.processWithCheckpoints(page, () => 1, { collect: true }));
   await collect(rows(1, 2));
-  await expect(collect(rows(3))).rejects.toThrow('give each page a step of its own');
+  await expect(collect(rows(3))).rejects.toThrow('give each page a task.each of its own');
 });
 
 test('a function may change its item, in a later run and in a further attempt of its step', async () => {

@@ -123,7 +123,7 @@ describe.each<[string, Loop]>([
     const seen: number[] = [];
     const each = (n: number) => seen.push(n) === 2 && fail();
     const byHand = newJob()((task) => loop(task, fail).catch(() => loop(task, fail)));
-    await expect(byHand).rejects.toThrow('give its step the option maxRetries');
+    await expect(byHand).rejects.toThrow('put it into a step with the option maxRetries');
     await newJob()((task) =>
       task.step('rows', () => loop(task, each), { maxRetries: 1, retryBackoff: false, defaultRetryDelay: 0 }),
     );
