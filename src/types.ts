@@ -19,7 +19,7 @@ export type {
   TaskInfo,
   WorkerStats,
 } from './client/control/replies.ts';
-export type { ClientArgs, ClientHandle } from './client/task-client.ts';
+export type { ClientHandle } from './client/task-client.ts';
 export type { AppEvents, EventHandlers, ReceiverOptions, TaskEvent } from './client/events.ts';
 export type { PastTask, RerunReport, TaskHistory, TaskPage, TaskQuery } from './operations/history/history.ts';
 export type { DepartedWorker } from './operations/history/departed-workers.ts';

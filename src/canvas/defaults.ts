@@ -1,5 +1,5 @@
 /**
- * Lets `undefined` arguments in a canvas select their defaults, before it is serialized. This cannot happen when a
+ * Marks the `undefined` arguments in a canvas, or writes their defaults, before it is serialized. This cannot happen when a
  * signature is created: its place in the canvas decides whether a result is prepended, and so which parameter each
  * argument is for.
  */

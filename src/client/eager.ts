@@ -15,6 +15,9 @@ import type { FollowUpApp } from '../canvas/follow-ups/ports.ts';
 import { readLinks } from '../canvas/signature-errors.ts';
 import type { Config } from '../config/config.ts';
 import { EncodeError } from '../errors.ts';
+import { restoreOmitted } from '../protocol/omitted.ts';
+import { withDefaults } from '../tasks/arguments/defaults.ts';
+import { encodeArguments } from '../tasks/encode-arguments.ts';
 import { isInterruption } from '../protocol/origin.ts';
 import { toWireException } from '../protocol/exceptions.ts';
 import { acceptSet, decodePayload, encodePayload } from '../protocol/serializers/serializers.ts';
@@ -137,7 +140,10 @@ class EagerRun {
 
   async #succeed(value: unknown, runsCallbacks = true): Promise<EagerResult> {
     const { id, rootId, callbacks } = this.#request;
+    const serializer = this.#definition.options.resultSerializer ?? this.#runtime.app.config.resultSerializer;
+    let received: unknown;
     try {
+      received = this.#ignoresResult ? (value ?? null) : roundTrip(value, serializer);
       if (runsCallbacks && callbacks !== null) {
         const embed = { callbacks, chain: null };
         await runAsCurrent(this.#context, () => sendFollowers({ id, rootId, embed }, value, this.#runtime.app));
@@ -148,7 +154,7 @@ class EagerRun {
       throw error;
     }
     await this.#callHooks({ kind: 'success', value });
-    return this.#result('SUCCESS', value);
+    return this.#result('SUCCESS', received);
   }
 
   async #fail(error: unknown): Promise<EagerResult> {
@@ -171,12 +177,18 @@ class EagerRun {
     if (failure !== null) throw lastThrown(this.#context) as Error;
   }
 
+  get #ignoresResult(): boolean {
+    return (
+      this.#request.ignoreResult ?? this.#definition.options.ignoreResult ?? this.#runtime.app.config.taskIgnoreResult
+    );
+  }
+
   async #store(state: string, result: unknown, traceback: string | null = null): Promise<void> {
     const { config } = this.#runtime.app;
     const { options } = this.#definition;
-    const { id, group, parentId, ignoreResult } = this.#request;
+    const { id, group, parentId } = this.#request;
     const policy = {
-      ignoreResult: ignoreResult ?? options.ignoreResult ?? config.taskIgnoreResult,
+      ignoreResult: this.#ignoresResult,
       storeErrorsEvenIfIgnored: options.storeErrorsEvenIfIgnored ?? config.taskStoreErrorsEvenIfIgnored,
     };
     if (!config.taskStoreEagerResult || !shouldStore(state, policy)) return;
@@ -231,21 +243,22 @@ function eagerRequest(definition: TaskDefinition, options: EagerOptions, config:
   });
 }
 
+/** Returns a call with the arguments that a worker would receive. @throws EncodeError */
+export function receivedCall(definition: TaskDefinition, options: EagerOptions, config: Config): EagerOptions {
+  const serializer = options.serializer ?? definition.options.serializer ?? config.taskSerializer;
+  const sent = withDefaults({ ...options, args: options.args ?? [] }, definition.parameters);
+  const [args, kwargs] = encodeArguments(() => roundTrip([sent.args, options.kwargs ?? {}] as const, serializer));
+  return { ...options, args: restoreOmitted(args, sent.headers), kwargs };
+}
+
 /**
- * Serializes and deserializes the arguments, so that an eager task gets the same values, and the same errors, as one
- * sent to a worker.
- * @throws EncodeError
+ * Serializes and deserializes a value, so that a run without a worker has the same values and errors as one with a worker.
+ * @throws EncodeError, DecodeError
  */
-export function roundTripArguments(
-  args: readonly unknown[],
-  kwargs: Readonly<Record<string, unknown>>,
-  serializer: string,
-): { args: readonly unknown[]; kwargs: Readonly<Record<string, unknown>> } {
-  const { data, contentType, contentEncoding } = encodePayload([args, kwargs], serializer);
+export function roundTrip<Value>(value: Value, serializer: string): Value {
+  // Signing changes no value, and a test should not need the keys.
+  const format = serializer === 'auth' ? 'json' : serializer;
+  const { data, contentType, contentEncoding } = encodePayload(value, format);
   const bytes = typeof data === 'string' ? Buffer.from(data) : data;
-  const decoded = decodePayload(bytes, contentType, contentEncoding, acceptSet([serializer])) as [
-    readonly unknown[],
-    Readonly<Record<string, unknown>>,
-  ];
-  return { args: decoded[0], kwargs: decoded[1] };
+  return decodePayload(bytes, contentType, contentEncoding, acceptSet([format])) as Value;
 }

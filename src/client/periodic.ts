@@ -3,6 +3,7 @@
  * reads them.
  * Counterpart: Celery.add_periodic_task of celery/app/base.py, 5.6.3.
  */
+import { omitDefaultsIn } from '../canvas/defaults.ts';
 import type { AnySignature } from '../canvas/signature.ts';
 import type { PeriodicSchedule } from '../config/entries.ts';
 import { ConfigError, InvalidSignatureError } from '../errors.ts';
@@ -41,6 +42,8 @@ export class PeriodicTasks {
       );
     }
     const key = name ?? String(signature);
+    // RedBeat stores the entry as JSON.
+    omitDefaultsIn(signature, 0);
     const { task, options: wireOptions } = signature;
     const entry = { schedule, task, args: signature.args, kwargs: signature.kwargs, options: wireOptions };
     const earlier = this.entries.get(key);

@@ -1,5 +1,6 @@
 /** Lets a program call a worker's tasks with checked types, without loading their handlers. Not in Celery. */
 import { ConfigError } from '../errors.ts';
+import { withOmitted } from '../protocol/omitted.ts';
 import { definedLength, hasUndefined } from '../tasks/arguments/defaults.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
 import { RemoteTask, type RemoteKeywordTask, type RemoteTaskApp } from './remote-task.ts';
@@ -17,16 +18,11 @@ export function taskCatalog<Catalog extends Readonly<Record<string, Pick<Task, '
   return tasks;
 }
 
-/** A handler's arguments, with `undefined` allowed only for optional parameters, because a client omits that value. */
-export type ClientArgs<Args extends readonly unknown[]> = {
-  [Index in keyof Args]: object extends Pick<Args, Index> ? Args[Index] : Exclude<Args[Index], undefined>;
-};
-
 /** The handle that a client returns for a task. A task with a schema takes its input as `kwargs`. */
 export type ClientHandle<Of> =
   Of extends Task<infer Args, infer Result, infer Kwargs>
     ? [string, AnyKwargs] extends [keyof Kwargs, Required<Kwargs>]
-      ? RemoteTask<ClientArgs<Args>, Result>
+      ? RemoteTask<Args, Result>
       : RemoteKeywordTask<[], Result, Extract<Args[0], AnyKwargs>>
     : never;
 
@@ -47,6 +43,10 @@ export function taskClient<Catalog>(app: RemoteTaskApp): TaskClient<Catalog> {
   return client as TaskClient<Catalog>;
 }
 
+/** Leaves trailing `undefined` out of the body, so that a worker in Python uses its defaults too. */
 function omitUndefined<Call extends SendOptions>(call: Call): Call {
-  return hasUndefined(call.args) ? { ...call, args: call.args.slice(0, definedLength(call.args)) } : call;
+  if (!hasUndefined(call.args)) return call;
+  const length = definedLength(call.args);
+  const absent = [...call.args.slice(length).keys()];
+  return { ...call, args: call.args.slice(0, length), headers: withOmitted(call.headers, absent) };
 }

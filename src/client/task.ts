@@ -11,8 +11,7 @@ import { chunks, signature, xmap, xstarmap, type SignatureOptions } from '../can
 import type { Chunks, ItemMap } from '../canvas/maps.ts';
 import type { TaskSignature } from '../canvas/signature.ts';
 import type { Config } from '../config/config.ts';
-import { restoreOmitted } from '../protocol/omitted.ts';
-import { argsWithDefaults, withDefaults } from '../tasks/arguments/defaults.ts';
+import { argsWithDefaults, filledIn } from '../tasks/arguments/defaults.ts';
 import { withInputAsKeywords } from '../tasks/input-keywords.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
 import { rejectUnknownOptions } from '../tasks/options/send-options.ts';
@@ -20,7 +19,7 @@ import { createContext, findCurrentTask, type TaskRuntime } from '../tasks/conte
 import type { TaskDefinition } from '../tasks/task.ts';
 import { callDirectly } from '../tasks/trace.ts';
 import type { Accepts, AnyKwargs, KindArgs, KindKwargs, PartialArgs, TaskKind } from '../tasks/options/typing.ts';
-import { roundTripArguments, type EagerOptions } from './eager.ts';
+import { receivedCall, type EagerOptions } from './eager.ts';
 import type { EagerResult } from './eager-result.ts';
 import type { AsyncResult } from '../results/async-result.ts';
 import type { SendOptions } from './send.ts';
@@ -28,7 +27,6 @@ import { isPlainObject } from '../util/values/objects.ts';
 import { lostNamesHint } from '../tasks/arguments/argument-key.ts';
 import { replaceMessage } from '../util/values/replace-message.ts';
 import { currentHeaders, withPassedHeaders } from '../tasks/context/passed-headers.ts';
-import { encodeArguments } from '../tasks/encode-arguments.ts';
 import { orRejection } from '../util/async/observed.ts';
 import { asText } from '../protocol/values/as-text.ts';
 
@@ -104,7 +102,7 @@ export class Task<
 
   /** Sends the task with these arguments. Resolves when Redis has the message. */
   delay(...args: Args): Promise<AsyncResult<Result>> {
-    return orRejection(() => this.applyAsync(this.#callOf(args) as ApplyOptions<Args, Kwargs>));
+    return orRejection(() => this.applyAsync(this.#callOf(this.#filled(args)) as ApplyOptions<Args, Kwargs>));
   }
 
   /**
@@ -128,18 +126,15 @@ export class Task<
     // Check that the arguments fit the handler's parameters, so that a wrong call throws here instead of failing on a
     // worker. Celery does the same (Task.typing, __header__).
     if (definition.options.typing && definition.kind === 'function') checkCall(definition, options);
-    const { taskAlwaysEager, taskSerializer } = this.#ports.runtime.app.config;
-    if (!taskAlwaysEager) {
+    const { config } = this.#ports.runtime.app;
+    if (!config.taskAlwaysEager) {
       // Inside a task, the object may be another task's result that is meant for the first field, so it stays positional.
       const mayBeInput = definition.kind === 'schema' && findCurrentTask() === undefined;
       const given: SendOptions = mayBeInput ? withInputAsKeywords(definition, options) : options;
       return this.#ports.send(definition, given);
     }
     checkEagerOptions(options);
-    const serializer = options.serializer ?? definition.options.serializer ?? taskSerializer;
-    const call = withDefaults({ args: options.args ?? [] }, definition.parameters);
-    const { args, kwargs } = encodeArguments(() => roundTripArguments(call.args, options.kwargs ?? {}, serializer));
-    return this.#ports.applyEagerly(definition, { ...options, args: restoreOmitted(args, call.headers), kwargs });
+    return this.#ports.applyEagerly(definition, receivedCall(definition, options, config));
   }
 
   /**
@@ -163,7 +158,7 @@ export class Task<
 
   /** Creates an immutable signature, which does not receive the previous task's result. */
   si(...args: Args): TaskSignature<readonly unknown[], Result> {
-    return this.#signature<readonly unknown[]>(args).set({ immutable: true });
+    return this.#signature<readonly unknown[]>(this.#filled(args)).set({ immutable: true });
   }
 
   /** Creates a signature with options: `add.signature({ args: [2, 2], countdown: 10 })`. */
@@ -183,6 +178,10 @@ export class Task<
       'a task with a schema takes one object; to add options, use applyAsync({ kwargs, countdown })',
     );
     return { kwargs: only };
+  }
+
+  #filled(args: readonly unknown[]): readonly unknown[] {
+    return filledIn(args, this.definition.parameters);
   }
 
   #sent(args: readonly unknown[]): readonly unknown[] {
@@ -227,7 +226,7 @@ export class Task<
     // Outside a task or scope there is nothing to inherit, and the settings may not be complete yet.
     const headers = currentHeaders() === undefined ? {} : withPassedHeaders(this.#ports.runtime.app.config, {});
     const call: Pick<SendOptions, 'args' | 'kwargs'> =
-      definition.options.wholeInput === false ? this.#callOf(args) : { args };
+      definition.options.wholeInput === false ? this.#callOf(args) : { args: this.#filled(args) };
     const request = createRequest({
       id: randomUUID(),
       task: definition.name,
@@ -237,9 +236,7 @@ export class Task<
       calledDirectly: true,
     });
     const context = createContext(definition, request, this.#ports.runtime);
-    return callDirectly(definition, context, request.args, request.kwargs).then(asText, (error: unknown) => {
-      throw withCallHint(error, definition, call);
-    }) as Promise<Result>;
+    return callDirectly(definition, context, request.args, request.kwargs).then(asText) as Promise<Result>;
   }
 }
 
@@ -261,6 +258,7 @@ function checkEagerOptions({ throw: _, ...options }: EagerOptions): void {
 interface Call {
   readonly args?: readonly unknown[] | null;
   readonly kwargs?: Readonly<Record<string, unknown>> | null;
+  readonly headers?: Readonly<Record<string, unknown>>;
 }
 
 /** @throws TypeError if the arguments do not fit the parameters of a task without a schema. */
@@ -268,7 +266,7 @@ function checkCall(definition: TaskDefinition, call: Call): void {
   const args = call.args ?? [];
   if (!Array.isArray(args)) throw new TypeError('task args must be a list or tuple');
   try {
-    void definition.bind(args, call.kwargs ?? {});
+    void definition.bind(args, call.kwargs ?? {}, call.headers);
   } catch (error) {
     throw withCallHint(error, definition, call);
   }
@@ -280,7 +278,7 @@ function withCallHint(error: unknown, definition: TaskDefinition, { args, kwargs
   if (!(error instanceof TypeError) || (args?.length ?? 0) + Object.keys(kwargs ?? {}).length >= needed) return error;
   // The binder has added a hint already.
   if (error.message.endsWith(')')) return error;
-  const advice = `if it is optional, give it a default, at least "= undefined": TypeScript's "?" is gone at run time`;
+  const advice = `if it is optional, pass undefined or use delay(): TypeScript's "?" is gone at run time`;
   // If the parameters' names are lost, the first one may be meant as the running task, so `bind` is suggested too.
   const mayLackBind = !definition.options.bind && lostNamesHint(definition) !== '';
   const orBind = mayLackBind ? '. If the first parameter is the running task, set bind: true' : '';

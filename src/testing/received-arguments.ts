@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { types } from 'node:util';
 import { Signature } from '../canvas/signature.ts';
-import { roundTripArguments } from '../client/eager.ts';
+import { roundTrip } from '../client/eager.ts';
 import { encodeTyped } from '../protocol/serializers/json-types.ts';
 import { Duration, TimeZone } from '../protocol/values/durations-and-zones.ts';
 import { AsyncResult } from '../results/async-result.ts';
@@ -35,11 +35,8 @@ export function receivedArguments(args: Args, kwargs: Kwargs, serializer: string
     return copy;
   };
   const restore: Convert = (value, path) => doubles.get(value)?.value ?? mapMembers(value, path, restore);
-  const received = roundTripArguments(
-    mapMembers(args, 'args', hide) as Args,
-    mapMembers(kwargs, 'kwargs', hide) as Kwargs,
-    serializer,
-  );
+  const sent = { args: mapMembers(args, 'args', hide) as Args, kwargs: mapMembers(kwargs, 'kwargs', hide) as Kwargs };
+  const received = roundTrip(sent, serializer);
   return { ...(restore(received, '') as typeof received), doubles: Array.from(doubles.values(), ({ path }) => path) };
 }
 

@@ -7,10 +7,12 @@ import { MemoryKeyValue } from '../backend/key-value.ts';
 import { ANY_CALL } from '../backend/progress.ts';
 import { taskCanvas } from '../canvas/running-task.ts';
 import type { CoreApp } from '../client/app.ts';
+import { roundTrip } from '../client/eager.ts';
 import { noResults } from '../client/no-results.ts';
 import type { Task } from '../client/task.ts';
 import { EncodeError } from '../errors.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
+import { asText } from '../protocol/values/as-text.ts';
 import { warnIfEmptied } from '../protocol/values/emptied.ts';
 import { refuseEmptied } from '../protocol/values/encodable.ts';
 import { Checkpoint } from '../features/jobs/run/journal/checkpoint.ts';
@@ -63,7 +65,7 @@ export interface RunTaskOptions<Args extends readonly unknown[] = readonly unkno
   readonly interrupt?: boolean;
   /** Controls `task.signal`. Abort it with an error to test how the task handles being stopped. */
   readonly controller?: AbortController;
-  /** The serializer that must be able to encode the task's result. @defaultValue json */
+  /** The serializer that the task's result passes. @defaultValue the task's `resultSerializer` */
   readonly serializer?: string;
 }
 
@@ -94,7 +96,7 @@ export interface TaskRun<Result = unknown> {
    * its delay is in `plan.countdownSeconds`.
    */
   readonly outcome: RunOutcome;
-  /** The task's return value, or undefined if it did not succeed. */
+  /** The task's result as a caller would get it, or undefined if it did not succeed. */
   readonly result: Result | undefined;
   /** The original error that the task threw, or undefined if there was none. */
   readonly error: unknown;
@@ -140,7 +142,8 @@ export async function runTask<Args extends readonly unknown[], Result>(
   const { definition } = task;
   const app = task.app as CoreApp;
   warnOfUnknown(app, options);
-  const recorded = new Recording(app, options.serializer ?? 'json');
+  const serializer = options.serializer ?? definition.options.resultSerializer ?? app.config.resultSerializer;
+  const recorded = new Recording(app, serializer);
   const { request: fields = {}, controller } = options;
   const call = withInputAsKeywords(definition, options);
   const headers = withPassedHeaders(app.config, fields.headers ?? {});
@@ -184,7 +187,7 @@ export async function runTask<Args extends readonly unknown[], Result>(
   await journal.load();
   return {
     outcome,
-    result: outcome.kind === 'success' ? (outcome.value as Result) : undefined,
+    result: outcome.kind === 'success' ? asText(roundTrip(outcome.value as Result, serializer)) : undefined,
     error,
     hookFailure,
     states: recorded.states,
@@ -263,11 +266,9 @@ function argumentsOf(
   const { definition } = task;
   const app = task.app as CoreApp;
   const serializer = app.sendOptionsOf(definition).serializer ?? app.config.taskSerializer;
-  // Signing changes no value, and a test should not need the keys.
-  const format = serializer === 'auth' ? 'json' : serializer;
   try {
     const sent = withDefaults({ args }, definition.parameters);
-    const { doubles, ...received } = refuseEmptied(() => receivedArguments(sent.args, kwargs, format));
+    const { doubles, ...received } = refuseEmptied(() => receivedArguments(sent.args, kwargs, serializer));
     if (doubles.length > 0)
       warn(
         `runTask passes ${doubles.join(', ')} to ${definition.name} without serializing. A worker receives only data, without functions or classes.`,
@@ -276,7 +277,7 @@ function argumentsOf(
   } catch (error) {
     if (!(error instanceof EncodeError)) throw error;
     // Such a test can be right: a worker calls an errback directly, with an Error.
-    const reason = error.message.replace('value[0]', 'args').replace('value[1]', 'kwargs');
+    const reason = error.message.replace('value.', '');
     warn(`runTask passes arguments to ${definition.name} that delay() would refuse: ${reason}`);
     return { args, kwargs };
   }

@@ -91,7 +91,6 @@ export async function byTypeAlone(): Promise<void> {
   task('resise');
   // @ts-expect-error -- an argument of the wrong type
   await task('resize').delay('a.png', 'wide');
-  // @ts-expect-error -- a required argument would be omitted
   await task('resize').delay(undefined);
   // @ts-expect-error -- a task with a schema takes kwargs
   await task('invite').delay({ to: 'ada' });

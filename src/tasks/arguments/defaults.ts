@@ -1,7 +1,7 @@
-/** Lets `undefined` select a parameter's default, as in a JavaScript call. A message would turn it into null. */
-import { withOmitted } from '../../protocol/omitted.ts';
+/** Lets an `undefined` argument arrive, or select its parameter's default, as in a JavaScript call. JSON would turn it into null. */
+import { absentNames, omittedOf, restoreOmitted, withOmitted } from '../../protocol/omitted.ts';
 import type { Args, Kwargs } from './binding.ts';
-import type { Parameter } from './parameters.ts';
+import { orderedNames, type Parameter } from './parameters.ts';
 
 interface Call {
   readonly args: Args;
@@ -13,22 +13,42 @@ export function hasUndefined(args: unknown): args is Args {
 }
 
 /**
- * Returns a call in which each `undefined` selects its parameter's default. One that only the handler can compute is
- * marked in the headers.
+ * Returns a call in which each `undefined` is replaced by its parameter's default, or else marked in the headers.
  *
  * @param supplied - the number of arguments that will be prepended, such as the previous result in a chain, or null if
  * that is not known yet.
  */
 export function withDefaults(call: Call, parameters: readonly Parameter[], supplied: number | null = 0): Call {
-  const args = argsWithDefaults(call.args, parameters, supplied);
-  const omitted = omittedIn(args, parameters, supplied);
-  return omitted.length === 0 ? { args } : { args, headers: withOmitted(call.headers, omitted) };
+  // A signature may have been marked before, when it was stored or by a `taskClient`.
+  const earlier = omittedOf(call.headers);
+  const args = argsWithDefaults(restoreOmitted(call.args, call.headers), parameters, supplied);
+  const omitted = [...omittedIn(args), ...earlier.filter((entry) => Number(entry) >= 0)];
+  return omitted.length + earlier.length === 0 ? { args } : { args, headers: withOmitted(call.headers, omitted) };
 }
 
-/** Returns the positions, counted from the end, at which `undefined` stands for an optional parameter. */
-export function omittedIn(args: Args, parameters: readonly Parameter[], supplied: number | null = 0): number[] {
-  const own = parametersOf(args, parameters, supplied);
-  return args.flatMap((value, at) => (value === undefined && own[at]?.required === false ? [at - args.length] : []));
+/** Returns the positions of `undefined`, counted from the end. */
+function omittedIn(args: Args): number[] {
+  return args.flatMap((value, at) => (value === undefined ? [at - args.length] : []));
+}
+
+/** Returns the header's entries for a retry or resume, whose arguments may have moved between `args` and `kwargs`. */
+export function omittedInNext(
+  { args, kwargs }: { readonly args: Args; readonly kwargs: Kwargs },
+  before: Call,
+  parameters: readonly Parameter[],
+): (number | string)[] {
+  const unset = parameters.filter(({ name, required }) => required && name in kwargs && kwargs[name] === undefined);
+  return [
+    ...omittedIn(args),
+    ...unset.map(({ name }) => name),
+    ...absentNames(before.args, before.headers, orderedNames(parameters)),
+  ];
+}
+
+/** Adds `undefined` for each omitted argument without a default. It may be optional: TypeScript's `?` is gone at run time. */
+export function filledIn(args: Args, parameters: readonly Parameter[]): Args {
+  const length = requiredLength(parameters);
+  return args.length < length ? Array.from({ length }, (_, at) => args[at]) : args;
 }
 
 /**
@@ -38,7 +58,7 @@ export function omittedIn(args: Args, parameters: readonly Parameter[], supplied
 export function argsWithDefaults(args: Args, parameters: readonly Parameter[], supplied: number | null = 0): Args {
   if (!hasUndefined(args)) return args;
   const named = namedOf(parameters);
-  const required = named.findLastIndex((parameter) => parameter.required) + 1;
+  const required = requiredLength(named);
   const offset = supplied ?? 0;
   const length = offset + args.length > named.length ? args.length : Math.max(required - offset, definedLength(args));
   const own = parametersOf(args, parameters, supplied);
@@ -52,6 +72,10 @@ export function argsWithDefaults(args: Args, parameters: readonly Parameter[], s
 /** Returns the number of arguments up to the last one that is not `undefined`. */
 export function definedLength(args: Args): number {
   return args.findLastIndex((value) => value !== undefined) + 1;
+}
+
+function requiredLength(parameters: readonly Parameter[]): number {
+  return parameters.findLastIndex(({ required }) => required) + 1;
 }
 
 function namedOf(parameters: readonly Parameter[]): Parameter[] {

@@ -21,8 +21,8 @@ export interface RetryPlan {
   readonly args: readonly unknown[] | null;
   /** New keyword arguments, or null to keep the current ones. */
   readonly kwargs: Readonly<Record<string, unknown>> | null;
-  /** The positions of `undefined` in `args`, which JSON from a child process would lose. @internal */
-  readonly omitted?: readonly number[];
+  /** The `undefined` arguments, which JSON from a child process would lose. @internal */
+  readonly omitted?: readonly (number | string)[];
   /** Send options that override those of the current message. */
   readonly options: RetryMessageOptions;
   /** Set if the task has said what becomes of its checkpoint and steps. */

@@ -62,7 +62,29 @@ const paused = app.task(
     return [until, isAll];
   },
 );
-const catalog = taskCatalog({ resize });
+const search = app.task('search', (text: string, limit?: number | null) => inspect([text, limit]));
+const searchAgain = app.task('searchAgain', { bind: true }, (task, text: string, limit?: number) => {
+  const { retries } = task.request;
+  const changes = [{}, { headers: { tenant: 'a' } }, { kwargs: { text } }][retries];
+  if (changes !== undefined) throw task.retry({ ...changes, countdown: 0 });
+  return inspect([text, limit]);
+});
+const searchLater = app.task('searchLater', { bind: true, job: true }, async (task, text: string, limit?: number) => {
+  await task.waitFor('go');
+  return inspect([text, limit]);
+});
+const parent = app.task('parent', { bind: true }, (task) => task.call('child', search.si('a')));
+const cached = app.task('cached', { cache: { key: 'limit:{limit}', ttl: 60 } }, (limit?: null) => inspect(limit));
+const makeValues = () => [
+  new Map([['a', 1]]),
+  5n,
+  new URL('https://a.example'),
+  Temporal.Instant.from('2027-01-09T10:00Z'),
+];
+const valuesTask = app.task('values', makeValues);
+const letter = app.task('letter', () => 'a');
+const catalog = taskCatalog({ resize, search, searchAgain, searchLater });
+const client = () => taskClient<typeof catalog>(web);
 let web: Celeriac;
 
 beforeAll(async () => {
@@ -134,10 +156,70 @@ test('undefined in the middle gives the default in runTask, and a literal one in
   expect(await get(purge.starmap([['logs', undefined, 'May']]).applyAsync())).toEqual([[30, 'May', false]]);
 });
 
-test('undefined arrives as null without a default, and from a caller that does not know the task', async () => {
-  expect(await get(show.delay(undefined))).toBe('null');
-  expect(await get(web.remote('resize').delay('a', undefined))).toBeNull();
-  expect(await get(web.remote('purge').delay(...GAPS))).toEqual([null, null, true]);
+test('undefined gives the default also if the caller does not know the task', async () => {
+  expect(await get(web.remote('resize').delay('a', undefined))).toBe(800);
+  expect(await get(web.remote('purge').delay(...GAPS))).toEqual([30, 'logs', true]);
+});
+
+const NO_LIMIT = "[ 'a', undefined ]";
+
+test.each<[string, () => Promise<ResultBase>]>([
+  ['delay', () => search.delay('a', undefined)],
+  ['delay that omits it', () => search.delay('a')],
+  ['si that omits it', () => chain(letter.s(), search.si('a')).delay()],
+  ['a later step', () => chain(letter.s(), search.s(undefined)).delay()],
+  ['a stored signature', () => stored(search.si('a')).delay()],
+  ['a child call', () => parent.delay()],
+  ['remote', () => web.remote('search').delay('a', undefined)],
+  ['a typed client', () => client()('search').delay('a', undefined)],
+  ["a typed client's later step", () => chain(web.signature('letter'), client()('search').s(undefined)).delay()],
+  ['retries', () => searchAgain.delay('a')],
+  ["retries of a typed client's call", () => client()('searchAgain').delay('a', undefined)],
+])('a parameter without a default gets undefined with %s', async (_, send) => {
+  expect(await get(send())).toBe(NO_LIMIT);
+});
+
+test.each<[string, () => Promise<{ id: string }>]>([
+  ['delay', () => searchLater.delay('a')],
+  ['a typed client', () => client()('searchLater').delay('a', undefined)],
+])('undefined from %s arrives after a resume', async (_, send) => {
+  const manager = autoClose(new JobManager(app));
+  const { id } = await send();
+  await waitUntil('the job', () => manager.getJob(id).then(Boolean, () => false));
+  await manager.pauseJob(id);
+  await waitUntil('the pause', async () => (await manager.getJob(id)).status === 'paused');
+  const resumed = await manager.resumeJob(id);
+  await manager.sendToJob(resumed, 'go', 1);
+  expect(await app.asyncResult(resumed).get({ timeout: 30 })).toBe(NO_LIMIT);
+});
+
+test('a periodic task keeps its undefined in the JSON of its entry', () => {
+  const name = web.addPeriodicTask(30, search.si('a'));
+  expect(web.periodicTasks.entries.get(name)?.options).toEqual({ headers: { celeriac_omitted: [-1] } });
+});
+
+test('null stays null, also in a cache, and so does undefined in an array or starmap', async () => {
+  expect(await get(search.delay('a', null))).toBe("[ 'a', null ]");
+  expect([await get(cached.delay(null)), await get(cached.delay())]).toEqual(['null', 'undefined']);
+  expect(await get(show.delay([undefined]))).toBe('[ null ]');
+  expect(await get(search.starmap([['a', undefined]]).delay())).toEqual(["[ 'a', null ]"]);
+});
+
+test('an argument is missing if its sender neither passes it nor knows its parameter', async () => {
+  for (const sent of [web.remote('search').delay('a'), client()('search').delay('a'), search.s('a').delay()])
+    await expect(get(sent)).rejects.toThrow("missing 1 required positional argument: 'limit'");
+});
+
+test('a result is the same from a worker, from runTask and in eager mode', async () => {
+  const expected = [{ a: 1 }, 5, 'https://a.example/', '2027-01-09T10:00:00Z'];
+  const eager = autoClose(new Celeriac('eager', { taskAlwaysEager: true }));
+  const showEagerly = eager.task('show', (...given: unknown[]) => inspect(given));
+  expect(await get(valuesTask.delay())).toEqual(expected);
+  expect((await runTask(valuesTask)).result).toEqual(expected);
+  expect(await get(eager.task('values', makeValues).delay())).toEqual(expected);
+  expect(await get(group(showEagerly.si(5n, undefined)).delay())).toEqual(['[ 5, undefined ]']);
+  expect(await get(eager.task('nothing', () => {}).delay())).toBeNull();
+  await expect(get(eager.task('set', () => new Set()).delay())).rejects.toThrow('a Set is not serializable');
 });
 
 test('a handler sees the same values in a worker, in runTask and after its signature was stored', async () => {

@@ -5,13 +5,12 @@ import { keepingLogger } from '../../support/quiet-logger.ts';
 
 const app = new Celeriac('advice', { brokerUrl: 'redis://localhost:1/0' });
 
-test('omitting an optional parameter that has no default throws a TypeError with a hint', async () => {
+test('applyAsync without an optional parameter that has no default throws a TypeError with a hint', async () => {
   const send = app.task('mails.send', (to: string, subject?: string) => `${to} ${subject}`);
-  const message =
-    'send() missing 1 required positional argument: \'subject\' (if it is optional, give it a default, at least "= undefined": TypeScript\'s "?" is gone at run time)';
-  await expect(send.delay('a')).rejects.toThrow(new TypeError(message));
-  await expect(send.run('a')).rejects.toThrow(new TypeError(message));
-  await expect(send.run('a')).rejects.toHaveProperty('stack', expect.stringContaining(message));
+  const message = `send() missing 1 required positional argument: 'subject' (if it is optional, pass undefined or use delay(): TypeScript's "?" is gone at run time)`;
+  await expect(send.applyAsync({ args: ['a'] })).rejects.toThrow(new TypeError(message));
+  await expect(send.applyAsync({ args: ['a'] })).rejects.toHaveProperty('stack', expect.stringContaining(message));
+  expect(await send.run('a')).toBe('a undefined');
 });
 
 test('a handler with a task parameter but no bind option throws an error that suggests bind: true', async () => {

@@ -194,8 +194,7 @@ describe('task_always_eager', () => {
     await expect(look.delay(() => 1)).rejects.toThrow(EncodeError);
     const add = app.task('add', (x: number, y: number) => x + y);
     expect(await (await add.applyAsync({ args: [1], kwargs: { y: 2 }, countdown: 3600 })).get()).toBe(3);
-    // @ts-expect-error -- the call is checked as for a message
-    await expect(add.delay(1)).rejects.toThrow("add() missing 1 required positional argument: 'y'");
+    await expect(add.applyAsync({ args: [1] })).rejects.toThrow("add() missing 1 required positional argument: 'y'");
   });
 
   test('passes the input object of a schema task as keyword arguments', async () => {

@@ -10,8 +10,8 @@ test.each<[source: string, given: unknown[], args: unknown[], omitted: number[] 
   ['(id, days = 30, isDry = false) => 0', [1, _, true], [1, 30, true], _],
   ['(id, days = 30, ...tags) => 0', [1, _, 'a'], [1, 30, 'a'], _],
   ['(id, at = Date.now(), isDry = false, note = {}) => 0', [1, _, true, _], [1, _, true], [-2]],
-  ['(id, tags = [id], size, isDry) => 0', [1, _, _, true], [1, _, _, true], [-3]],
-  ['(id, size, isDry) => 0', [1, _, true], [1, _, true], _],
+  ['(id, tags = [id], size, isDry) => 0', [1, _, _, true], [1, _, _, true], [-3, -2]],
+  ['(id, size, isDry) => 0', [1, _, true], [1, _, true], [-2]],
   ['(id, at = Date.now(), ...tags) => 0', [1, _, 'a'], [1, _, 'a'], [-2]],
   ['(e,t=Date.now(),n=!1)=>0', [1, _, true], [1, _, true], [-2]],
 ])('a call of %s with %p', (source, given, args, omitted) => {
@@ -23,6 +23,13 @@ test("the caller's headers stay", () => {
   const call = { args: [1, _, true], headers: { tenant: 'a' } };
   const { headers } = withDefaults(call, parametersOf('(id, at = Date.now(), isDry = false) => 0'));
   expect(headers).toStrictEqual({ tenant: 'a', celeriac_omitted: [-2] });
+});
+
+test('a signature that is marked again keeps only the marks that still apply', () => {
+  const stored = { args: [null, _], headers: { celeriac_omitted: [-1] } };
+  expect(withDefaults(stored, parametersOf('(id, days = 30) => 0'))).toStrictEqual({ args: [null], headers: {} });
+  const prepended = { args: [_, null], headers: { celeriac_omitted: [-1, 0] } };
+  expect(withDefaults(prepended, []).headers).toStrictEqual({ celeriac_omitted: [-2, -1, 0] });
 });
 
 test('no default is chosen while a result may still be prepended', () => {
