@@ -178,15 +178,16 @@ export class FileScheduler implements Scheduler {
   #wasLeftOut(
     entry: Entry,
     { lastRunAt }: EntryRuns,
-    { startedAt = Infinity, reportedAt, entries }: BeatReport,
+    { startedAt = Infinity, reportedAt, isRunning, entries }: BeatReport,
   ): boolean {
     const wasDue = (at: number): boolean =>
       at > lastRunAt && this.#checkDue({ entry, since: lastRunAt, checkAt: at }, at).isDue;
     if (startedAt <= lastRunAt) return false;
     // An entry of that name is this one, another region's, or another version. Only the last leaves it overdue for long.
     if (entries.some(({ name }) => name === entry.name)) return wasDue(reportedAt - DEPLOY_MS);
-    // A beat that has only just come back from the same downtime has replaced nothing either.
-    return wasDue(reportedAt) && !(Math.abs(this.#now() - startedAt) < DEPLOY_MS && wasDue(startedAt));
+    // A beat that has only just come back from the same deploy or downtime has replaced nothing either.
+    if (Math.abs(this.#now() - startedAt) < DEPLOY_MS && (isRunning || wasDue(startedAt))) return false;
+    return wasDue(isRunning ? this.#now() : reportedAt);
   }
 
   /** Returns true if this beat is to send the run. Otherwise another beat has it, or Redis is unavailable. */

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/app/app.ts';
 import { FileScheduler } from '../../../src/beat/file-scheduler.ts';
-import { startReporting } from '../../../src/beat/reports.ts';
+import { readReports, startReporting } from '../../../src/beat/reports.ts';
 import type { Settings } from '../../../src/config/config.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { signals } from '../../../src/signals/signals.ts';
@@ -237,6 +237,28 @@ describe('a nightly entry that has missed a run, in a beat without a file,', () 
     if (isBack) await runFor(0.02, {});
     await start(nightly());
     expect(await queued()).toBe(1);
+  });
+
+  /** Starts a beat that keeps running, and lets time pass. */
+  async function leaveRunning(hours: number, settings: Settings): Promise<void> {
+    await deploy(settings);
+    const app = autoClose(new Celeriac('shop', { brokerUrl }));
+    await until('its report', async () => (await readReports(app))[0]?.isRunning);
+    now += hours * HOUR;
+  }
+
+  test('is sent if a beat with other entries has come back from the same deploy before it was due', async () => {
+    await runFor(14.45, nightly());
+    await leaveRunning(0.1, {});
+    await start(nightly());
+    expect(await queued()).toBe(1);
+  });
+
+  test('waits for the next night if the beat without it is still running', async () => {
+    await runFor(1, nightly());
+    await leaveRunning(22, {});
+    await start(nightly());
+    expect(await queued()).toBe(0);
   });
 
   test('is sent if a beat with other entries was running beside its own', async () => {
