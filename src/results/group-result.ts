@@ -61,7 +61,8 @@ export class GroupResult<Results extends readonly unknown[] = readonly unknown[]
   /** Only the start of its chain knows who has sent the group. @internal */
   override refuseEndlessWait(isParent = false): void {
     super.refuseEndlessWait(isParent);
-    if (!this.results.every((result) => seenReady.has(result))) this.parent?.refuseEndlessWait?.(true);
+    if (!seenReady.has(this) && !this.results.every((result) => seenReady.has(result)))
+      this.parent?.refuseEndlessWait?.(true);
   }
 
   /** Returns the results of the members. */

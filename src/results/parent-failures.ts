@@ -7,7 +7,7 @@ import type { Backend } from '../backend/backend.ts';
 import type { TaskMeta } from '../protocol/result-meta.ts';
 import { PENDING, PROPAGATE_STATES, READY_STATES } from '../protocol/states.ts';
 import { lineageOf } from './lineage.ts';
-import type { ResultBase } from './result-base.ts';
+import { seenReady, type ResultBase } from './result-base.ts';
 
 export interface ParentWatchOptions<Value> {
   readonly backend: Backend;
@@ -25,21 +25,21 @@ export async function unlessParentFails<Value>(
 ): Promise<Value> {
   const controller = new AbortController();
   const parents = new ParentWatcher(result, backend, controller.signal);
+  const failWith = (meta: TaskMeta): never => {
+    seenReady.add(result);
+    throw errorOf(meta);
+  };
   const ownResult = own(signal === undefined ? controller.signal : AbortSignal.any([signal, controller.signal])).catch(
     async (error: unknown) => {
       // The wait for this result failed. If an earlier task of its chain or chord had already failed, throw that task's
       // error instead, because it is the root cause.
       const failed = await parents.alreadyFailed;
-      throw failed === undefined ? error : errorOf(failed);
+      if (failed === undefined) throw error;
+      return failWith(failed);
     },
   );
   try {
-    return await Promise.race([
-      ownResult,
-      parents.failed().then((meta) => {
-        throw errorOf(meta);
-      }),
-    ]);
+    return await Promise.race([ownResult, parents.failed().then(failWith)]);
   } finally {
     controller.abort();
   }

@@ -135,6 +135,20 @@ describe('inside a task', () => {
     expect(values).toEqual([[1], 1, 1, 1, 1]);
   });
 
+  test('a chain that the task has seen fail gives that failure without a timeout', async () => {
+    open();
+    const failing = app.task('failing', () => Promise.reject(new Error('refused')));
+    const errors = await run(async () => {
+      const results = [
+        await chain(failing.si(), s('plain')).applyAsync(),
+        await chain(failing.si(), group([s('plain'), s('plain')])).applyAsync(),
+      ];
+      await Promise.allSettled(results.map((result) => result.get({ timeout: 60 })));
+      return Promise.all(results.map((result) => result.get().catch(String)));
+    });
+    expect(errors).toEqual([expect.stringContaining('refused'), expect.stringContaining('refused')]);
+  });
+
   test('a wait is allowed with a timeout or signal, for the call of another sender, and after the run', async () => {
     open();
     const other = await s('plain').applyAsync();
