@@ -244,10 +244,17 @@ function eagerRequest(definition: TaskDefinition, options: EagerOptions, config:
 }
 
 /** Returns a call with the arguments that a worker would receive. @throws EncodeError */
-export function receivedCall(definition: TaskDefinition, options: EagerOptions, config: Config): EagerOptions {
-  const serializer = options.serializer ?? definition.options.serializer ?? config.taskSerializer;
+export function receivedCall(
+  definition: TaskDefinition,
+  options: EagerOptions,
+  app: Pick<RuntimeApp, 'config' | 'logger'>,
+): EagerOptions {
+  const serializer = options.serializer ?? definition.options.serializer ?? app.config.taskSerializer;
   const sent = withDefaults({ ...options, args: options.args ?? [] }, definition.parameters);
-  const [args, kwargs] = encodeArguments(() => roundTrip([sent.args, options.kwargs ?? {}] as const, serializer));
+  const [args, kwargs] = encodeArguments(
+    () => roundTrip([sent.args, options.kwargs ?? {}] as const, serializer),
+    () => ({ name: definition.name, logger: app.logger }),
+  );
   return { ...options, args: restoreOmitted(args, sent.headers), kwargs };
 }
 

@@ -21,6 +21,7 @@ import { callDirectly } from '../tasks/trace.ts';
 import type { Accepts, AnyKwargs, KindArgs, KindKwargs, PartialArgs, TaskKind } from '../tasks/options/typing.ts';
 import { receivedCall, type EagerOptions } from './eager.ts';
 import type { EagerResult } from './eager-result.ts';
+import type { Logger } from '../log.ts';
 import type { AsyncResult } from '../results/async-result.ts';
 import type { SendOptions } from './send.ts';
 import { isPlainObject } from '../util/values/objects.ts';
@@ -61,7 +62,7 @@ export interface TaskPorts {
   readonly send: (definition: TaskDefinition, options: SendOptions) => Promise<AsyncResult>;
   readonly applyEagerly: (definition: TaskDefinition, options: EagerOptions) => Promise<EagerResult>;
   /** The runtime for direct calls with `task.run()`. */
-  readonly runtime: TaskRuntime<CanvasApp & { readonly config: Config }>;
+  readonly runtime: TaskRuntime<CanvasApp & { readonly config: Config; readonly logger: Logger }>;
 }
 
 /**
@@ -134,7 +135,7 @@ export class Task<
       return this.#ports.send(definition, given);
     }
     checkEagerOptions(options);
-    return this.#ports.applyEagerly(definition, receivedCall(definition, options, config));
+    return this.#ports.applyEagerly(definition, receivedCall(definition, options, this.#ports.runtime.app));
   }
 
   /**

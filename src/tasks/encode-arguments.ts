@@ -1,5 +1,6 @@
-/** Refuses a call with an argument that would arrive as `{}`, such as a `FormData`. */
-import { warnIfEmptied } from '../protocol/values/emptied.ts';
+/** Refuses a call with an argument that would arrive as `{}`, such as a `FormData`, and warns of one that loses getters. */
+import type { ValueOwner } from '../log/warn-once.ts';
+import { warnIfEmptied, warnOfClass, watchEmptied } from '../protocol/values/emptied.ts';
 import { refuseEmptied } from '../protocol/values/encodable.ts';
 import { globalSingleton } from '../util/values/global-singleton.ts';
 import { findCurrentTask } from './context/context.ts';
@@ -15,10 +16,18 @@ export function notePassedResult(result: unknown): void {
   if (task !== undefined) passingResult.add(task);
 }
 
-/** Returns the result of `encode`, which serializes the arguments of a call. @throws EncodeError */
-export function encodeArguments<Encoded>(encode: () => Encoded): Encoded {
+/**
+ * Returns the result of `encode`, which serializes the arguments of a call.
+ * @param called - returns the task that is called, for a warning
+ * @throws EncodeError
+ */
+export function encodeArguments<Encoded>(encode: () => Encoded, called: () => ValueOwner): Encoded {
   const task = findCurrentTask();
-  return task !== undefined && passingResult.has(task)
-    ? warnIfEmptied(task, 'its result', encode)
-    : refuseEmptied(encode);
+  if (task !== undefined && passingResult.has(task)) return warnIfEmptied(task, 'its result', encode);
+  return watchEmptied(
+    () => refuseEmptied(encode),
+    (className, getter) => {
+      if (getter !== undefined) warnOfClass(called(), 'its arguments', className, getter);
+    },
+  );
 }

@@ -27,7 +27,8 @@ import { runTask as run } from '../tasks/trace.ts';
 import { TaskContext } from '../app/context.ts';
 import { failedCall } from '../features/jobs/run/waits/child-calls.ts';
 import { Journal } from '../features/jobs/run/journal/journal.ts';
-import { decodeResult, encodeResult } from '../features/jobs/run/outcomes/step-result.ts';
+import { FunctionResults } from '../features/jobs/run/outcomes/function-results.ts';
+import { encodeResult, saveMarks, storedValuesOf } from '../features/jobs/run/outcomes/step-result.ts';
 import { storeError } from '../features/jobs/run/outcomes/stored-error.ts';
 import { STANDARD_KEYS } from '../features/jobs/store/format/keys.ts';
 import { VersionedProgress } from '../features/jobs/run/journal/versioned-progress.ts';
@@ -185,6 +186,7 @@ export async function runTask<Args extends readonly unknown[], Result>(
   if (hookFailure !== null) await runEndHooks(definition, context, { kind: 'hook-failure' });
   const { checkpoint, journal } = progressOf(context, recorded.values, startVersion);
   await journal.load();
+  const results = new FunctionResults(context, journal, storedValuesOf(context));
   return {
     outcome,
     result: outcome.kind === 'success' ? asText(roundTrip(outcome.value as Result, serializer)) : undefined,
@@ -196,7 +198,7 @@ export async function runTask<Args extends readonly unknown[], Result>(
     events: recorded.events,
     logs: recorded.logs,
     checkpoint: await checkpoint.load(),
-    steps: Object.fromEntries(Array.from(journal.results, ([name, text]) => [name, decodeResult(text)])),
+    steps: Object.fromEntries(Array.from(journal.results, ([name, text]) => [name, results.decode(name, text)])),
     interruptions: interruptions.count,
   };
 }
@@ -234,7 +236,8 @@ async function supplyStep(journal: Journal, task: TaskContext, name: string, giv
     );
   }
   const step = { name, state: 'completed', attempts: 1, duration: 0, error: null } as const;
-  if (results.length > 0) await journal.saveStep(step, encodeResult(name, results[0]));
+  if (results.length > 0)
+    await journal.saveStep(step, saveMarks(journal, name, encodeResult(storedValuesOf(task), name, results[0])));
 }
 
 const OPTIONS = [

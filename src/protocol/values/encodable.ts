@@ -57,8 +57,9 @@ export function mapKey(key: unknown): string {
 /**
  * Throws for objects that would silently be encoded as `{}` or lose their type, such as promises, sets and errors.
  * kombu rejects the Python equivalents too. Other objects that become `{}` are refused only inside `refuseEmptied`.
+ * @param ignoresGetters - true if the caller sees to the getters that the object loses
  */
-export function assertEncodable(value: object): void {
+export function assertEncodable(value: object, ignoresGetters = false): void {
   if (Object.getPrototypeOf(value) === Object.prototype) return;
   if (types.isPromise(value)) throw new Refusal('a Promise is not serializable (is an await missing?)', value);
   if (types.isSet(value)) throw new Refusal('a Set is not serializable; convert it to an array', value);
@@ -78,7 +79,7 @@ export function assertEncodable(value: object): void {
     const advice = 'pass the data that you need from it, or give its class a toJSON() method';
     throw new Refusal(`${describe(value)} would arrive as {}; ${advice}`, value);
   }
-  noteIfEmptied(value);
+  noteIfEmptied(value, ignoresGetters);
 }
 
 let refusesEmptied = false;
@@ -120,7 +121,7 @@ function describePath(ancestors: readonly object[], error: unknown): string {
 }
 
 function segmentTo(parent: object, child: unknown): string {
-  if (Array.isArray(parent)) return `[${parent.indexOf(child)}]`;
+  if (Array.isArray(parent) || types.isSet(parent)) return `[${[...(parent as Iterable<unknown>)].indexOf(child)}]`;
   const entries: Iterable<[unknown, unknown]> = types.isMap(parent) ? parent : Object.entries(parent);
   for (const [key, item] of entries) {
     if (item !== child) continue;

@@ -40,7 +40,8 @@ export function digestOf(value: unknown): string {
 export function faithfulJson(value: unknown): string {
   return watchEmptied(
     () => dumps(value),
-    (className) => {
+    (className, getter) => {
+      if (getter !== undefined) return;
       throw new EncodeError(`an object of type ${className} has no enumerable properties and no toJSON() method`);
     },
   );

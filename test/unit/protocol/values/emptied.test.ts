@@ -29,6 +29,17 @@ test.each(['json', 'msgpack', 'yaml', 'pickle'])('%s reports each class that it 
   );
 });
 
+test.each(['json', 'msgpack', 'yaml', 'pickle'])('%s reports a class whose getters do not arrive', (format) => {
+  class Line extends Price {
+    readonly sku = 'a';
+  }
+  const task = taskNamed(`getters.${format}`);
+  warnIfEmptied(task, 'its result', () => encodePayload({ lines: [new Line(), new Line()] }, format));
+  expect(task.lines).toEqual([
+    expect.stringContaining('Line in its result arrives without its getters, such as "cents"'),
+  ]);
+});
+
 test('the warning comes once for each task and class', () => {
   const [first, second] = [taskNamed('first'), taskNamed('second')];
   for (const task of [first, second, first]) warnIfEmptied(task, 'its result', () => dumps([new Price(), new Price()]));

@@ -1,18 +1,17 @@
 /** Finds cursors that a later run would not get back as they were. */
 import { types } from 'node:util';
-import { loadsAsText } from '../../../../protocol/serializers/json.ts';
 import { warnOnce, type ValueOwner } from '../../../../log/warn-once.ts';
 
 /**
  * Returns the class of a part of the cursor that is read back as another type, or null.
  *
- * @param text - the cursor's stored form
+ * @param copy - the cursor as a later run gets it
  * @param hasProgress - true if the job has stored a cursor. A Date is then accepted, because with another `cursorOf`
  * the job could not go on from that cursor
  * @throws TypeError if the cursor contains a Date
  */
-export function checkCursor(task: ValueOwner, cursor: unknown, text: string, hasProgress: boolean): string | null {
-  const pairs = [...partsOf(cursor, loadsAsText(text))];
+export function checkCursor(task: ValueOwner, cursor: unknown, copy: unknown, hasProgress: boolean): string | null {
+  const pairs = [...partsOf(cursor, copy)];
   if (!hasProgress && pairs.some(([given]) => types.isDate(given)))
     throw new TypeError(
       'cursor: the cursor contains a Date, which drops the microseconds of a database, so read would skip or repeat rows. ' +
@@ -44,9 +43,8 @@ function* partsOf(given: unknown, stored: unknown): Generator<readonly [unknown,
     if (part !== undefined) yield* partsOf(part, Reflect.get(stored as object, key));
 }
 
-/** A small bigint that becomes a number, or a Buffer that becomes other bytes, still compares equal in a query. */
+/** A Buffer that becomes other bytes still compares equal in a query. */
 function typeOf(value: unknown): string {
-  if (typeof value === 'bigint') return 'number';
   if (typeof value !== 'object' || value === null) return typeof value;
   if (types.isDate(value)) return 'Date';
   if (types.isUint8Array(value)) return 'bytes';

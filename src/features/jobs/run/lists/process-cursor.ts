@@ -7,7 +7,8 @@ import { dumps, EncodedJson } from '../../../../protocol/serializers/json.ts';
 import { checkCursor, nothingReadError } from './cursor-checks.ts';
 import { BARRIER, ItemLoop, type LoopPorts } from './item-loop.ts';
 import type { StatefulEach } from './process-items.ts';
-import { SharedState } from './shared-state.ts';
+import { SharedState, type SavedState } from './shared-state.ts';
+import type { StoredValue, StoredValues } from './stored-values.ts';
 
 const DEFAULT_EVERY = 1000;
 const SAVE_INTERVAL_MS = 1000;
@@ -40,7 +41,7 @@ export interface CursorOptions<Item, State = undefined> {
   /** Returns the progress message for an item. @defaultValue `Processing item 3` */
   readonly message?: (item: Item, index: number) => string;
   /**
-   * The initial value of an object or array. It is copied as JSON, so it must be plain data. The callback receives the
+   * The initial value of an object or array. It is copied like the result of a step. The callback receives the
    * copy as its third argument. That copy is saved with the cursor, and a change to the original throws.
    */
   readonly state?: State;
@@ -54,10 +55,10 @@ export interface CursorResult<State = undefined> {
   readonly state: State;
 }
 
-interface Saved {
+interface Saved extends SavedState {
   readonly cursor?: unknown;
+  readonly cursor_marks?: StoredValue['marks'];
   readonly processed?: number;
-  readonly state?: unknown;
   /** A cursor that two items had. A later run must fail too, because it would read past the second item. */
   readonly duplicate?: string | null;
   /** The encoded cursors of the finished items behind an unfinished one. */
@@ -69,7 +70,7 @@ interface Saved {
 interface Entry<Item> {
   readonly item: Item;
   readonly index: number;
-  readonly cursor: string;
+  readonly cursor: StoredValue;
 }
 
 export async function processCursor<Item, Cursor, State>(
@@ -81,22 +82,24 @@ export async function processCursor<Item, Cursor, State>(
   const { every, total = 0, message = (_item: Item, index: number) => `Processing item ${index + 1}` } = options;
   const loop = new ItemLoop('cursor', ports, options, write);
   checkArguments(source, options);
+  const { values } = ports;
   const saved = ((await ports.checkpoint.load()) ?? {}) as Saved;
-  const state = options.state === undefined ? null : new SharedState<State>(options.state, saved.state);
-  let { cursor, processed = 0, duplicate = null, changed_type: changedType = null } = saved;
+  const state = options.state === undefined ? null : new SharedState<State>(values, options.state, saved);
+  let { cursor, cursor_marks: marks, processed = 0, duplicate = null, changed_type: changedType = null } = saved;
   if (duplicate !== null) throw duplicateError(duplicate);
   /** The cursors of the finished items behind an unfinished one, by index. */
-  const ahead = new Map<number, string>();
+  const ahead = new Map<number, StoredValue>();
   /** The same from earlier runs, until this run has read those items. */
   const skipped = new Set(saved.ahead);
   let unsaved = { count: 0, since: performance.now() };
 
   function write(more: object): Promise<void> {
-    const finished = [...ahead.values(), ...skipped];
+    const finished = [...ahead.values().map(({ text }) => text), ...skipped];
     return ports.checkpoint.save({
       cursor,
+      cursor_marks: marks,
       processed,
-      state: state?.snapshot,
+      ...state?.fields,
       duplicate,
       ...(finished.length === 0 ? {} : { ahead: finished }),
       ...(changedType === null ? {} : { changed_type: changedType }),
@@ -107,7 +110,7 @@ export async function processCursor<Item, Cursor, State>(
   async function* entries(): AsyncGenerator<Entry<Item> | typeof BARRIER> {
     const first = processed;
     let index = first;
-    let after = resumePoint(source, saved);
+    let after = resumePoint(values, source.start, saved) as Cursor;
     // If `read` ignores the cursor, as a query for unsent rows does, a row that could not be sent comes back in every
     // page. The last page is remembered to recognize such a row.
     let lastPage = new Set<string>();
@@ -118,15 +121,17 @@ export async function processCursor<Item, Cursor, State>(
       let previous: string | undefined;
       for await (const item of items) {
         const own = source.cursorOf(item);
-        const text = dumps(own);
+        const stored = values.encode(own);
+        const { text } = stored;
         if (text === 'null') throw new TypeError(`cursor: cursorOf returned nothing for item ${index + 1}`);
         if (text === previous) throw duplicateError((duplicate = text));
-        if (index === first) changedType = checkCursor(ports.task, own, text, first + skipped.size > 0);
+        if (index === first)
+          changedType = checkCursor(ports.task, own, values.decode(stored), first + skipped.size > 0);
         previous = text;
         page?.add(text);
         if (lastPage.has(text)) continue;
         after = own;
-        yield { item, index: index++, cursor: text };
+        yield { item, index: index++, cursor: stored };
       }
       if (page === undefined || index === firstOfPage) break;
       lastPage = page;
@@ -141,14 +146,14 @@ export async function processCursor<Item, Cursor, State>(
     isFull: () => ahead.size >= MAX_ITEMS_AHEAD,
     paused: () => [processed, total, `Paused after ${processed}`],
     process: async ({ item, index, cursor: own }, activity) => {
-      if (!skipped.delete(own)) {
+      if (!skipped.delete(own.text)) {
         const work = (): unknown => each(item, index, state?.value as State);
-        loop.dropAfterSave(await loop.attempt({ item, key: own, activity }, work, () => state?.takeSnapshot()));
+        loop.dropAfterSave(await loop.attempt({ item, key: own.text, activity }, work, () => state?.takeSnapshot()));
       }
       ahead.set(index, own);
       for (let next = ahead.get(processed); next !== undefined; next = ahead.get(processed)) {
         ahead.delete(processed++);
-        cursor = new EncodedJson(next);
+        [cursor, marks] = [new EncodedJson(next.text), next.marks];
       }
       const at = performance.now();
       if ((unsaved.count += 1) >= (every ?? (at - unsaved.since >= SAVE_INTERVAL_MS ? 1 : DEFAULT_EVERY))) {
@@ -164,9 +169,10 @@ export async function processCursor<Item, Cursor, State>(
   return { processed, ...(state === null ? {} : { state: state.value }) } as CursorResult<State>;
 }
 
-function resumePoint<Item, Cursor>({ start }: CursorSource<Item, Cursor>, { cursor }: Saved): Cursor {
-  // JSON reads a small bigint back as a number.
-  return (typeof start === 'bigint' && typeof cursor === 'number' ? BigInt(cursor) : (cursor ?? start)) as Cursor;
+function resumePoint(values: StoredValues, start: unknown, { cursor, cursor_marks: marks }: Saved): unknown {
+  if (marks !== undefined) return values.decode({ text: dumps(cursor), marks });
+  // 2.0 has stored a small bigint without a mark.
+  return typeof start === 'bigint' && typeof cursor === 'number' ? BigInt(cursor) : (cursor ?? start);
 }
 
 function checkArguments(source: { read?: unknown; cursorOf?: unknown } | undefined, options: object): void {

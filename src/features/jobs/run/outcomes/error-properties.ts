@@ -3,6 +3,7 @@
  * database drivers refer to their whole request, with its credentials and data.
  */
 import { types } from 'node:util';
+import { gettersOf } from '../../../../protocol/values/emptied.ts';
 import { dateIsoformat } from '../../../../protocol/values/typed-values.ts';
 import { readSafely } from '../../../../tasks/outcome/failure.ts';
 import { cutText } from '../../../../util/values/cut-text.ts';
@@ -48,6 +49,7 @@ export class PropertyCopier {
 
   /** Returns the properties of an error, other than its name, message, stack and cause. */
   ofError(error: Error, path: PropertyPath): Record<string, unknown> {
+    // Getters may read private fields, which a copy does not have.
     const all = [...Object.getOwnPropertyNames(error), ...gettersOf(error), ...ERROR_KEYS];
     const readable = new Set([...ERROR_KEYS, ...Object.keys(error), ...gettersOf(error)]);
     const isStatement = ['query', 'sql'].some((key) => typeof readSafely(error, key) === 'string');
@@ -156,15 +158,6 @@ export class PropertyCopier {
 
 export function isError(value: unknown): value is Error {
   return value instanceof Error || Error.isError(value);
-}
-
-/** Returns the getters of an error's classes. They may read private fields, which a copy does not have. */
-function gettersOf(error: Error): string[] {
-  const names = [];
-  for (let owner: unknown = error; (owner = Object.getPrototypeOf(owner)) !== null;)
-    for (const [name, descriptor] of Object.entries(Object.getOwnPropertyDescriptors(owner)))
-      if (descriptor.get !== undefined && name !== '__proto__') names.push(name);
-  return names;
 }
 
 /** Returns true for the options of an HTTP request, which have its credentials and its body. */

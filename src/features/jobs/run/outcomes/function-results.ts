@@ -8,22 +8,22 @@ import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { withoutAutoretry } from '../../../../tasks/retry.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
 import { warnOfLosses } from '../lists/result-data.ts';
-import type { SentResults } from '../lists/sent-results.ts';
+import type { StoredValues } from '../lists/stored-values.ts';
 import type { Journal } from '../journal/journal.ts';
 import { isOfAttempt } from './step-failures.ts';
-import { decodeResult, encodeResult } from './step-result.ts';
+import { encodeResult, saveMarks } from './step-result.ts';
 
 export class FunctionResults {
   readonly #task: TaskContext;
   readonly #journal: Journal;
-  readonly #sent: SentResults;
+  readonly #values: StoredValues;
   /** The steps whose results this run could not store. */
   #unstored: Set<string> | undefined;
 
-  constructor(task: TaskContext, journal: Journal, sent: SentResults) {
+  constructor(task: TaskContext, journal: Journal, values: StoredValues) {
     this.#task = task;
     this.#journal = journal;
-    this.#sent = sent;
+    this.#values = values;
   }
 
   /** Call this before a step's function. @throws EncodeError if the function has returned before, in vain. */
@@ -38,21 +38,22 @@ export class FunctionResults {
   }
 
   decode(name: string, text: string): unknown {
-    return this.#sent.revive(decodeResult(text), this.#journal.notes('sent').get(name));
+    return text === '' ? undefined : this.#values.decode({ text, marks: this.#journal.notes('marks').get(name) });
+  }
+
+  /** Encodes the result of another task. @throws EncodeError */
+  encodeCall(name: string, value: unknown): string {
+    return saveMarks(this.#journal, name, encodeResult(this.#values, name, value));
   }
 
   /** @throws EncodeError */
   encode(name: string, value: unknown): string {
     const task = this.#task;
     try {
-      const text = warnOfLosses(task, `the result of step "${name}"`, (onReduced) =>
-        encodeResult(name, value, onReduced),
+      const stored = warnOfLosses(task, `the result of step "${name}"`, (onReduced) =>
+        encodeResult(this.#values, name, value, onReduced),
       );
-      const mark = this.#sent.markOf(value, text);
-      // The note shares its write with the result, so a failure is reported there.
-      if (mark !== undefined || this.#journal.notes('sent').has(name))
-        this.#journal.saveNote('sent', name, mark).catch(() => undefined);
-      return text;
+      return saveMarks(this.#journal, name, stored);
     } catch (error) {
       const message = `${errorMessage(error)}. Its function has done its work, so only a resume or a new call runs it again`;
       (this.#unstored ??= new Set()).add(name);

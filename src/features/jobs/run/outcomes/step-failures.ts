@@ -10,6 +10,7 @@ import type { ResolvedTaskOptions } from '../../../../tasks/options/table.ts';
 import type { TaskRequest } from '../../../../tasks/outcome/request.ts';
 import type { Attempt, Rank, StepFailure } from '../../store/format/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
+import type { OnUnknownClass } from '../lists/stored-values.ts';
 import { restoreError, storeError, type ErrorClass } from './stored-error.ts';
 import { causesOf, timeoutOf } from './timeouts.ts';
 
@@ -42,21 +43,7 @@ export class StepFailures {
     const failure = this.storedOf(name)[index];
     if (failure === undefined) return undefined;
     this.#thrown.set(name, index + 1);
-    const task = this.#task;
-    const error = restoreError(task, failure.error, {
-      known: knownClasses(task),
-      onUnknown: (className) =>
-        warnOnce(
-          task,
-          `a step threw ${className} in an earlier run, and now throws a plain Error in its place. If the handler checks the class, register it with app.errorClass()`,
-        ),
-      onLost: (property) =>
-        warnOnce(
-          task,
-          `the handler reads "${property}" of an error that step "${name}" threw in an earlier run. It was not stored as it was, so this run may take another path. Catch the error inside the step, and return what you need`,
-          `lost ${property}`,
-        ),
-    });
+    const error = replayError(this.#task, `step "${name}" threw`, failure.error);
     this.#noteThrown(name, failure, error);
     return { error, rank: failure };
   }
@@ -160,6 +147,30 @@ export function isOfAttempt(attempt: Attempt, { id, retries, headers }: TaskRequ
   const { parentId = id } = attempt;
   // A job lists the paused jobs that it continues, but no failed one.
   return attempt.retries >= retries && (parentId === id || resumedIds(headers).includes(parentId));
+}
+
+/**
+ * Returns the copy of a stored error, and warns of what it has lost.
+ * @param source - such as `step "ship" threw`
+ */
+export function replayError(task: TaskContext, source: string, stored: unknown, onUnknown?: OnUnknownClass): unknown {
+  return restoreError(task, stored, {
+    known: knownClasses(task),
+    onUnknown: (className) => {
+      warnOnce(
+        task,
+        `${source} ${className} in an earlier run, and a plain Error now takes its place. If the handler checks the class, register it with app.errorClass()`,
+        `unknown ${className}`,
+      );
+      onUnknown?.(className);
+    },
+    onLost: (property) =>
+      warnOnce(
+        task,
+        `the handler reads "${property}" of an error that ${source}. It was not stored as it was, so the job may take another path. Catch the error inside the step, and return what you need`,
+        `lost ${property}`,
+      ),
+  });
 }
 
 function knownClasses(task: TaskContext): ErrorClass[] {

@@ -4,10 +4,11 @@ import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { isRetry } from '../../../../tasks/outcome/predicates.ts';
 import { endOfTurn } from '../../../../util/async/turns.ts';
 import type { Journal } from '../journal/journal.ts';
-import type { SentResults } from '../lists/sent-results.ts';
+import type { StoredValues } from '../lists/stored-values.ts';
 import { FunctionResults } from '../outcomes/function-results.ts';
 import { ReplayOrder } from '../outcomes/replay-order.ts';
 import { StepFailures } from '../outcomes/step-failures.ts';
+import { saveMarks } from '../outcomes/step-result.ts';
 import { isBareRetry, lastMoveOf } from '../outcomes/timeouts.ts';
 import { ChildCalls } from '../waits/child-calls.ts';
 import type { OpenWaits } from '../waits/open-waits.ts';
@@ -38,14 +39,14 @@ export class StepRunner {
   /** A bare retry answers no timeout up to this order: it came from a later list, or in the middle of the replay. */
   #lastUnanswered = 0;
 
-  constructor(ports: StepRunnerPorts, waits: OpenWaits, sent: SentResults) {
+  constructor(ports: StepRunnerPorts, waits: OpenWaits, values: StoredValues) {
     const { task, journal } = ports;
     this.#parts = {
       ...ports,
       waits,
       children: new ChildCalls(task, journal, waits),
       failures: new StepFailures(task, journal),
-      results: new FunctionResults(task, journal, sent),
+      results: new FunctionResults(task, journal, values),
       replays: new ReplayOrder(task, journal),
     };
   }
@@ -66,6 +67,9 @@ export class StepRunner {
     // A queue can give a step another context in each run. Only the latest tells which items may own it (item-steps.ts).
     if (storedItem !== item)
       journal.saveNote('item', name, parent.hasReturned ? undefined : item).catch(() => undefined);
+    // A test supplies a result without the kind of its step. That of a call or a sent value has passed JSON.
+    if (task.isCapturing && work.kind !== 'step' && journal.stepOf(name)?.kind === undefined)
+      await journal.saveNote('marks', name, undefined);
     const failure = work.kind === 'call' ? children.replay(work) : failures.replay(name);
     const stored = journal.results.get(name);
     if (failure !== undefined || stored !== undefined) {
@@ -75,7 +79,7 @@ export class StepRunner {
       parent.noteFailedStep(name);
       // A deploy has added the default since, or a test has supplied the timeout.
       if (work.kind === 'value' && work.fallback !== undefined && failure.error instanceof TimeoutError)
-        return work.fallback;
+        return saveMarks(journal, name, work.fallback);
       throw failure.error;
     }
     if (obstacle !== undefined) return rethrow(obstacle);

@@ -8,7 +8,7 @@ import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { describe } from '../../../../tasks/options/row.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
 import { checkValueName } from '../../store/lifecycle/job-values.ts';
-import { encodeResult } from '../outcomes/step-result.ts';
+import { encodeResult, storedValuesOf } from '../outcomes/step-result.ts';
 import type { CallStep } from '../waits/child-calls.ts';
 import type { ValueWait } from '../waits/value-wait.ts';
 import { RETRY_OPTIONS, stepRetryOf, type StepRetry } from './step-retry.ts';
@@ -105,7 +105,7 @@ export function valueWork(task: TaskContext, name: string, options: unknown): Wo
   if (others['timeout'] === undefined)
     throw new TypeError(`step "${name}" has a default, and so needs a timeout: { timeout: 60, default: null }`);
   // A default that cannot be stored must fail now, and not after weeks.
-  return { kind: 'value', untilMs, fallback: encodeResult(name, fallback) };
+  return { kind: 'value', untilMs, fallback: encodeResult(storedValuesOf(task), name, fallback) };
 }
 
 /** Does not use `instanceof`, because node_modules may contain two copies of celeriac. */

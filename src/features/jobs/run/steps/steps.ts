@@ -2,7 +2,6 @@
  * Starts the steps, lists and cursors of one run, and ends that run. A step is known by its name, wherever it starts. A loop
  * is known only by its block (tree/block.ts), so a block has one list and one cursor, and a loop whose block is unknown is refused.
  */
-import type { CoreApp } from '../../../../client/app.ts';
 import { warnOnce } from '../../../../log/warn-once.ts';
 import { findCurrentTask, runAsCurrent, partsOf } from '../../../../tasks/context/context.ts';
 import { cutReason, untilCut } from '../../../../tasks/context/cut.ts';
@@ -12,7 +11,8 @@ import { describeReason, isPause, isRetry, isSuspension } from '../../../../task
 import type { Activity } from '../tree/activity.ts';
 import { Block, isSoftLimit, type Location } from '../tree/block.ts';
 import type { LoopSite, LoopStore } from '../lists/item-loop.ts';
-import { SentResults } from '../lists/sent-results.ts';
+import type { StoredValues } from '../lists/stored-values.ts';
+import { storedValuesOf } from '../outcomes/step-result.ts';
 import { OpenWaits } from '../waits/open-waits.ts';
 import { ItemSteps } from './item-steps.ts';
 import { exitOf } from './run-exit.ts';
@@ -52,7 +52,7 @@ export class Steps {
   readonly #root: Block;
   readonly #waits: OpenWaits;
   readonly #runner: StepRunner;
-  readonly #sent: SentResults;
+  readonly #values: StoredValues;
   readonly #items: ItemSteps;
   readonly #strays = new Set<unknown>();
   readonly #starts = new Map<string, Start>();
@@ -68,8 +68,8 @@ export class Steps {
     const { task, journal, onLate } = (this.#ports = ports);
     const onCut = (suspension: unknown): void => this.#root.interrupt(suspension);
     const waits = (this.#waits = new OpenWaits({ task, idleMs: () => journal.idleMs, onCut, onLate }));
-    this.#sent = new SentResults((tuple) => (task.app as CoreApp).canvas.results.read(tuple));
-    this.#runner = new StepRunner(ports, waits, this.#sent);
+    this.#values = storedValuesOf(task);
+    this.#runner = new StepRunner(ports, waits, this.#values);
     this.#items = new ItemSteps(journal, (name) => this.#starts.has(name));
     this.gate = new StartGate(task, waits, ports.pausePoint);
     this.#root = new Block(
@@ -157,7 +157,7 @@ export class Steps {
     const seen = this.#seen.get(path) ?? new WeakMap();
     const site: LoopSite = {
       seen,
-      sent: this.#sent,
+      values: this.#values,
       checkpoint: isFirstList ? checkpoint : journal.loop(path),
       isInHandler: parent === this.#root,
       isNested: parent.nearest('item') !== undefined,

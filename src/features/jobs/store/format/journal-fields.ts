@@ -68,8 +68,8 @@ export interface StepNotes {
   readonly failed: StepRecord;
   /** Set if the function has returned a result that cannot be stored. It outlasts a retry. */
   readonly unstored: { readonly parentId: string; readonly message: string };
-  /** The paths of the result objects of sends within the step's result (run/lists/sent-results.ts). */
-  readonly sent: readonly (readonly string[])[];
+  /** The parts of the step's result whose types JSON lacks. */
+  readonly marks: readonly Mark[];
   /** True for a wait whose result was deleted with its item, although its value stays. False if its result is its default. */
   readonly received: boolean;
   /** Has the name OF_RUN. */
@@ -95,11 +95,26 @@ export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
   rank: 'celeriac:place:',
   failed: 'celeriac:failed:',
   unstored: 'celeriac:unstored:',
-  sent: 'celeriac:sent:',
+  marks: 'celeriac:sent:',
   received: 'celeriac:received:',
   reports: 'celeriac:reports:',
   replacement: 'celeriac:replacement:',
 };
+
+/**
+ * The path of a part of a stored value, followed by its type (run/lists/stored-values.ts). Without a type, it is the result
+ * object of a send. 2.0 knows only those, and takes a type for a key that the value lacks.
+ */
+export type Mark = readonly (string | MarkedType)[];
+
+export type MarkedType =
+  | { readonly type: 'bigint' | 'Set' | 'URL' }
+  /** A bigint among the keys is a list of its digits. */
+  | { readonly type: 'Map'; readonly keys: readonly unknown[] }
+  | { readonly type: 'Temporal'; readonly name: string; readonly units?: Readonly<Record<string, number>> }
+  /** `error` has the form of a thrown one. */
+  | { readonly type: 'Error'; readonly error: Pick<Error, 'name' | 'message'>; readonly hasJson: boolean }
+  | { readonly type: 'instance'; readonly name: string; readonly getters: readonly string[] };
 
 /** A step that a job has started with `task.step`, `task.call`, `task.sleep` or `task.waitFor`. */
 export interface JobStep {

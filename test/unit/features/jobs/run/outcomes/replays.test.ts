@@ -227,7 +227,7 @@ describe('the default of waitFor', () => {
 
   test.each<[string, Handler]>([
     ['needs a timeout', (task) => task.waitFor('vote', { default: 1 } as never)],
-    ['cannot be stored', (task) => task.waitFor('vote', { timeout: 60, default: new Set([1]) })],
+    ['cannot be stored', (task) => task.waitFor('vote', { timeout: 60, default: /a/u })],
     ['must be a number of seconds, not "1"', (task) => task.waitFor('vote', { timeout: '1', default: 1 } as never)],
     ['only the option timeout', (task) => task.call('a', app.signature('a'), { timeout: 1, default: 1 } as never)],
     [
@@ -543,7 +543,7 @@ describe('a step with retries', () => {
   test.each<[string, StepOptions, () => unknown]>([
     ['an error outside autoretryFor', { autoretryFor: [RangeError] }, fail],
     ['an error in dontAutoretryFor', { dontAutoretryFor: ['Error'] }, fail],
-    ['a result that cannot be stored', { maxRetries: 3 }, () => new Set([1])],
+    ['a result that cannot be stored', { maxRetries: 3 }, () => /a/u],
     ['a rejection of the task', { maxRetries: 3 }, () => Promise.reject(new Reject('no'))],
   ])('does not retry %s', async (_, options, error) => {
     const { run, attempts } = mailer(1, { defaultRetryDelay: 0, ...options }, error);

@@ -148,9 +148,17 @@ describe('the result of a step', () => {
       [[{ _id: 1 }], [{ name: '_id', columnType: 3 }]],
     ],
     ['with a response like that of axios', { all: [fromAxios] }, { all: [answer] }],
-    ['with a response like that of superagent', new Map([['a', { toJSON: () => fromSuperagent }]]), { a: answer }],
+    [
+      'with a response like that of superagent',
+      new Map([['a', { toJSON: () => fromSuperagent }]]),
+      new Map([['a', answer]]),
+    ],
     ['with a request like that of superagent', [Object.assign(new Stream(), { toJSON: () => request })], [null]],
-    ['with functions', { _id: 1, save: fail, parts: new Map([['a', [fail]]]) }, { _id: 1, parts: { a: [null] } }],
+    [
+      'with functions',
+      { _id: 1, save: fail, parts: new Map([['a', [fail]]]) },
+      { _id: 1, parts: new Map([['a', [null]]]) },
+    ],
   ])('%s is stored as its data, with one warning', async (_, result, data) => {
     const run = newJob();
     for (const work of [() => result, fail])
@@ -180,7 +188,15 @@ describe('the result of a step', () => {
     ['is an await missing', { save: fail, rows: Promise.resolve() }],
     // oxlint-disable-next-line unicorn/no-thenable -- like a query of Drizzle
     ['is an await missing', { rows: { then: fail } }],
-    ['convert it to an array', { save: fail, ids: new Set() }],
+    ['value.ids[0]: an object of type RegExp is not', { save: fail, ids: new Set([/a/u]) }],
+    ['a key of a Map must be', new Map([[{}, 1]])],
+    [
+      'two keys of a Map have the same text',
+      new Map<unknown, number>([
+        [1, 1],
+        ['1', 2],
+      ]),
+    ],
     ['read it inside the step', Readable.from([])],
     ['not serializable', new EventEmitter().on('data', fail)],
     ['cannot be stored', cycle],
@@ -195,7 +211,7 @@ describe('the result of a step', () => {
     const run = newJob({ job: true, autoretryFor: [Error] });
     let writes = 0;
     const handler = (task: TaskContext) => {
-      const book = () => task.step('book', () => new Set([(writes += 1)]));
+      const book = () => task.step('book', () => [(writes += 1), /a/u]);
       return book().catch(book).catch(fail);
     };
     await expect(run(handler)).rejects.toBeInstanceOf(Retry);
@@ -240,7 +256,7 @@ describe('the collected result of an item', () => {
 
   test('causes no automatic retry if it cannot be stored', async () => {
     const run = newJob({ job: true, autoretryFor: [Error] });
-    const running = run((task) => task.processWithCheckpoints([1], () => new Set(), { collect: true }));
+    const running = run((task) => task.processWithCheckpoints([1], () => /a/u, { collect: true }));
     await expect(running).rejects.toThrow(EncodeError);
     await expect(running).rejects.toThrow('the result of an item cannot be stored');
   });

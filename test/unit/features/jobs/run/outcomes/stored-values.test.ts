@@ -46,8 +46,8 @@ describe('a cursor that is stored as another type', () => {
 });
 
 test.each<[unknown, string[]]>([
-  [{ after: [new URL('https://example.com')] }, ['URL']],
-  [['2026-01-02', 1n, Buffer.from('a'), { id: null }], []],
+  [{ after: [new URLSearchParams('a=1')] }, ['URLSearchParams']],
+  [['2026-01-02', 1n, new URL('https://example.com'), Buffer.from('a'), { id: null }], []],
 ])('the cursor %p causes the warnings %p', async (cursor, expected) => {
   const run = newJob();
   await run((task) => task.processWithCursor({ ...upTo(1), cursorOf: () => cursor as number }, () => 0));
