@@ -6,6 +6,7 @@
  *   node calls.mjs <built checkout>                      opens each calls.rdb beside this file
  *   node calls.mjs <built checkout> --make <folder>      makes one, for make.mjs
  */
+import { skipWaitAfterRestart } from '../lib/dead-workers.mjs';
 import { item, makeOrCheck, openProgram, saveDump } from '../lib/dumps.mjs';
 import { sleep, until } from '../lib/processes.mjs';
 import { openRedis } from '../lib/resp.mjs';
@@ -84,6 +85,7 @@ async function make(server, file) {
 }
 
 async function check(server) {
+  await skipWaitAfterRestart(server);
   // A waiting step gives up after result_expires, and the dump is older than the default.
   const { app, manager } = await openProgram(PROGRAM, server, 'celery,python', {
     CELERY_RESULT_EXPIRES: String(20 * 365 * 86_400),

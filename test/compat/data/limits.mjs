@@ -11,6 +11,7 @@ import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
+import { skipWaitAfterRestart } from '../lib/dead-workers.mjs';
 import { openRedis } from '../lib/resp.mjs';
 import {
   celeriac,
@@ -152,8 +153,8 @@ async function check(dump) {
   const dir = folder('redis');
   copyFileSync(join(dump, 'limits.rdb'), join(dir, 'dump.rdb'));
   const server = await startRedis({ dir });
+  await skipWaitAfterRestart(server);
   const { app, manager, command, startWorker } = await open(server);
-  // A dead worker's permits are released when Redis has been up for the length of a lease.
   const values = (...ids) => Promise.all(ids.map((id) => app.asyncResult(id).get({ timeout: 60 })));
   const worker = await startWorker('celery,fair');
 
