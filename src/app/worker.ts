@@ -10,7 +10,7 @@ import { FreedMemory } from '../worker/settling/freed-memory.ts';
 import { CoreWorker } from '../worker/worker.ts';
 import type { WorkerOptions } from '../worker/options.ts';
 import { FEATURES, type Celeriac } from './app.ts';
-import { startLoops } from './worker-loops.ts';
+import { startBrokerLoops, startFeatureLoops, startPeerLoops } from './worker-loops.ts';
 import { batchWarnings } from '../features/batches/worker/warnings.ts';
 
 export type { WorkerOptions };
@@ -39,10 +39,12 @@ export function composeWorker(parts: Parts): Composition {
       history,
       batches,
       memory,
-      { start: async () => startLoops(parts, jobs, admission) },
+      { start: async () => startFeatureLoops(parts, jobs, admission) },
       ...(queueSlots ? [queueSlots] : []),
     ],
     commands: sharedLimitCommands(parts),
+    startBrokerLoops,
+    startPeerLoops,
     onArrival: [
       (request) => queueSlots?.enter(request) ?? true,
       (request) => jobs.received(request),

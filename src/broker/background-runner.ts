@@ -8,7 +8,7 @@ import { DEFAULT_BACKOFF } from '../redis/base/options.ts';
 import { isTransientReply } from '../redis/base/classify-error.ts';
 import { backoffMs } from '../util/async/backoff.ts';
 import { OutageLog } from '../util/async/outage-log.ts';
-import { periodic } from '../util/async/periodic.ts';
+import { nowAndPeriodic } from '../util/async/periodic.ts';
 import { sleep } from '../util/async/sleep.ts';
 import type { BrokerKeys } from './base/keys.ts';
 import { explainWithKey } from './base/error-hints.ts';
@@ -26,6 +26,7 @@ const MIN_INTERVAL_SECONDS = 0.1;
 
 export class BackgroundRunner {
   readonly #options: BackgroundRunnerOptions;
+  readonly #loops: Promise<void>[] = [];
 
   constructor(options: BackgroundRunnerOptions) {
     this.#options = options;
@@ -41,8 +42,8 @@ export class BackgroundRunner {
     }
   }
 
-  /** Runs a task immediately and then every `seconds`, until the signal is aborted. Never rejects. */
-  async runPeriodically(label: string, seconds: number, run: () => Promise<unknown>): Promise<void> {
+  /** Runs a task immediately and then every `seconds`, until the signal is aborted. */
+  every(seconds: number, label: string, run: () => Promise<unknown>): void {
     const { logger, keys, redis, signal } = this.#options;
     const outageLog = new OutageLog(logger);
     const report = async (error: unknown): Promise<void> => {
@@ -53,8 +54,13 @@ export class BackgroundRunner {
       await run();
       outageLog.recovered((elapsed) => `${label} works again, after ${elapsed} s`);
     };
-    await attempt().catch(report);
-    await periodic(Math.max(seconds, MIN_INTERVAL_SECONDS), signal, attempt, (error) => void report(error));
+    const interval = Math.max(seconds, MIN_INTERVAL_SECONDS);
+    this.#loops.push(nowAndPeriodic(interval, signal, attempt, (error) => void report(error)));
+  }
+
+  /** Resolves when the signal is aborted and the last round of each periodic task has ended. */
+  async stopped(): Promise<void> {
+    await Promise.all(this.#loops);
   }
 
   /**

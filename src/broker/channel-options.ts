@@ -33,11 +33,9 @@ export interface ChannelOptions {
   readonly prioritySteps: readonly number[];
   readonly queueOrderStrategy: QueueOrderStrategy;
   readonly leaseSeconds: number;
-  readonly recoveryIntervalSeconds: number;
   readonly visibilityTimeoutSeconds: number;
   readonly unackedMutexExpireSeconds: number;
   readonly unackedRestoreLimit: number | null;
-  readonly unackedRestoreIntervalSeconds: number;
   readonly loopBlockLimit: LoopBlockLimit;
   /** The thread that responds to remote control while the event loop is blocked. */
   readonly fallbackResponder?: FallbackResponderSpec | undefined;
@@ -49,8 +47,6 @@ export interface ChannelOptions {
   readonly quarantineMaxLength: number;
   /** If true, recovering a dead worker's messages records the crash in each of them. @defaultValue false */
   readonly recordsCrashes?: boolean;
-  /** If true, the channel leaves recovery, sweeps and the deletion of expired keys to others. @defaultValue false */
-  readonly withoutMaintenance?: boolean;
   /** Called when Redis is connected, before the first message is taken. */
   readonly prepare?: () => Promise<void>;
   readonly demand: () => Demand;

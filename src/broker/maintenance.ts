@@ -1,39 +1,28 @@
 /**
  * Periodic maintenance that every worker runs for the whole broker: recovering dead workers, the visibility timeout
- * sweep, refreshing bindings and deleting expired keys. It also reconciles the worker's own records.
+ * sweep, refreshing bindings and deleting expired keys. app/worker-loops.ts repeats each of them.
  */
 import type { RedisPort } from '../redis/base/port.ts';
 import { layoutOf } from './base/settings.ts';
 import type { MaintenanceCheck } from './base/waiting.ts';
 import type { ChannelOptions } from './channel-options.ts';
-import type { BackgroundRunner } from './background-runner.ts';
 import type { ConsumedQueues } from './consumed-queues.ts';
 import type { EntryReader } from './holding/entries.ts';
 import type { Places } from './places/places.ts';
 import type { Membership } from './leases/membership.ts';
 import { Leases } from './leases/leases.ts';
-import type { Reconciler } from './leases/reconciler.ts';
 import { Recovery } from './leases/recovery.ts';
 import { CHECK_MAINTENANCE, deleteExpired } from './leases/scripts.ts';
 import { VisibilitySweep } from './leases/visibility-sweep.ts';
 import type { Bindings } from './routing/bindings.ts';
 
-/**
- * Interval for rewriting queue bindings. Python senders do not recreate a missing binding, so their messages are
- * dropped for up to this long.
- */
-const REFRESH_BINDINGS_SECONDS = 10;
-const EXPIRE_SECONDS = 60;
-
 export interface MaintenanceDeps {
   readonly redis: RedisPort;
-  readonly background: BackgroundRunner;
   readonly bindings: Bindings;
   readonly entries: EntryReader;
   readonly membership: Membership;
   readonly queues: ConsumedQueues;
   readonly places: Places;
-  readonly reconciler: Reconciler;
   /** Called after messages of dead workers, or messages past the visibility timeout, have been requeued. */
   readonly onRestored: () => void;
   /** Called after each check for dead workers. */
@@ -51,21 +40,7 @@ export class Maintenance {
     this.#parts = parts;
   }
 
-  /** Runs all periodic tasks. Resolves when they have stopped after the channel's abort signal. Never rejects. */
-  async run(): Promise<void> {
-    const { recoveryIntervalSeconds, unackedRestoreIntervalSeconds } = this.#options;
-    const { background, reconciler } = this.#parts;
-    await Promise.all([
-      background.runPeriodically('Recovery', recoveryIntervalSeconds, () => this.#recover()),
-      background.runPeriodically("Checking this worker's records", recoveryIntervalSeconds, () => reconciler.check()),
-      background.runPeriodically('Reading the paused queues', recoveryIntervalSeconds, () => this.#readPauses()),
-      background.runPeriodically('Visibility sweep', unackedRestoreIntervalSeconds, () => this.#sweep()),
-      background.runPeriodically('Refreshing bindings', REFRESH_BINDINGS_SECONDS, () => this.#refreshBindings()),
-      background.runPeriodically('Deleting expired keys', EXPIRE_SECONDS, () => this.#expire()),
-    ]);
-  }
-
-  async #recover(): Promise<void> {
+  async recover(): Promise<void> {
     const { redis, entries, membership, queues, places, onRestored, afterRecovery } = this.#parts;
     const check = await CHECK_MAINTENANCE.run(redis, this.#options.keys, queues.sources.consumed);
     const { hasExpired, hasPaused, trimmed, totalTrimmed } = check;
@@ -93,12 +68,12 @@ export class Maintenance {
     );
   }
 
-  async #readPauses(): Promise<void> {
+  async readPauses(): Promise<void> {
     const { consumed, queues } = this.#parts.queues.sources;
     if (this.#hasPaused || queues.length < consumed.length) await this.#options.readPauses?.();
   }
 
-  async #sweep(): Promise<void> {
+  async sweep(): Promise<void> {
     const { logger, unackedMutexExpireSeconds, unackedRestoreLimit } = this.#options;
     const { redis, entries, onRestored } = this.#parts;
     const sweep = new VisibilitySweep({
@@ -114,7 +89,7 @@ export class Maintenance {
     onRestored();
   }
 
-  async #refreshBindings(): Promise<void> {
+  async refreshBindings(): Promise<void> {
     const { bindings, queues, membership } = this.#parts;
     const missing = await bindings.refresh(queues.declarations);
     if (missing > 0)
@@ -122,7 +97,7 @@ export class Maintenance {
     await membership.bind();
   }
 
-  async #expire(): Promise<void> {
+  async expire(): Promise<void> {
     await deleteExpired(this.#parts.redis, this.#options.keys);
   }
 }

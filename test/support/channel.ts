@@ -1,5 +1,6 @@
 /** Creates channels on a real Redis for broker tests. The test sets the demand and receives the deliveries. */
 import { randomUUID } from 'node:crypto';
+import { startBrokerLoops } from '../../src/app/worker-loops.ts';
 import type { ChannelOptions } from '../../src/broker/channel-options.ts';
 import { Channel } from '../../src/broker/channel.ts';
 import type { Delivery } from '../../src/broker/holding/delivery.ts';
@@ -21,14 +22,27 @@ export interface TestChannel {
   demand: Demand;
 }
 
-export function testChannel(url: string, overrides: Partial<ChannelOptions> = {}): TestChannel {
+interface Overrides extends Partial<ChannelOptions> {
+  readonly recoveryIntervalSeconds?: number;
+  readonly unackedRestoreIntervalSeconds?: number;
+  readonly withoutMaintenance?: boolean;
+}
+
+export function testChannel(url: string, overrides: Overrides = {}): TestChannel {
+  const { recoveryIntervalSeconds = 0.3, unackedRestoreIntervalSeconds = 100, withoutMaintenance = false } = overrides;
+  class MaintainedChannel extends Channel {
+    override async start(): Promise<void> {
+      await super.start();
+      if (!withoutMaintenance) startBrokerLoops(this, recoveryIntervalSeconds, unackedRestoreIntervalSeconds);
+    }
+  }
   const deliveries: Delivery[] = [];
   const log: string[] = [];
   const test = { deliveries, log, demand: { free: 10, room: 0, ahead: 0 } as Demand };
   const queues = overrides.queues ?? [
     { name: 'celery', exchange: 'celery', exchangeType: 'direct', routingKey: 'celery' },
   ];
-  const channel = new Channel({
+  const channel = new MaintainedChannel({
     target: parseRedisTarget(url),
     connection: { backoff: { startMs: 10, stepMs: 10, maxMs: 100, jitter: 0 } },
     keys: new BrokerKeys(),
@@ -40,11 +54,9 @@ export function testChannel(url: string, overrides: Partial<ChannelOptions> = {}
     // Longer than any stall. Otherwise, of two members in one process, the first to resume would declare the other
     // dead.
     leaseSeconds: 60,
-    recoveryIntervalSeconds: 0.3,
     visibilityTimeoutSeconds: 3600,
     unackedMutexExpireSeconds: 300,
     unackedRestoreLimit: null,
-    unackedRestoreIntervalSeconds: 100,
     loopBlockLimit: new LoopBlockLimit({ defaultSeconds: 60 }),
     maxMessageBytes: 1_000_000,
     quarantineMaxLength: 1000,

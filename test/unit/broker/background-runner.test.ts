@@ -18,18 +18,21 @@ test('a periodic job with an interval of 0 does not busy-loop', async () => {
     signal: ending.signal,
   });
   let runs = 0;
-  const done = chores.runPeriodically('It', 0, () => Promise.resolve((runs += 1)));
+  chores.every(0, 'It', () => Promise.resolve((runs += 1)));
   await jest.advanceTimersByTimeAsync(1000);
   expect(runs).toBeGreaterThan(5);
   expect(runs).toBeLessThan(15);
   ending.abort();
-  await done;
+  await chores.stopped();
 });
 
 test.each<[kind: string, start: (runner: BackgroundRunner, run: () => Promise<void>) => Promise<void>, end: RegExp]>([
   [
     'a periodic job',
-    (runner, run) => runner.runPeriodically('It', 30, run),
+    (runner, run) => {
+      runner.every(30, 'It', run);
+      return runner.stopped();
+    },
     /^INFO It works again, after \d\d\.\d s$/u,
   ],
   ['a startup step', (runner, run) => runner.runWithRetry('It', run), /^INFO It works now, after \d+\.\d s$/u],
