@@ -28,6 +28,18 @@ const UNLINKED_TEXTS = String.raw`(() => {
   return copy.textContent.match(pattern) ?? [];
 })()`;
 
+/** Defines `runTimers()` in a page, which runs its pending timers of a second or more. */
+const TIMERS = `{
+  const [pending, set, clear] = [new Map(), setTimeout, clearTimeout];
+  window.setTimeout = (run, ms, ...args) => {
+    const id = set(() => (pending.delete(id), run(...args)), ms);
+    if (ms >= 1000) pending.set(id, () => run(...args));
+    return id;
+  };
+  window.clearTimeout = (id) => (pending.delete(id), clear(id));
+  window.runTimers = () => [...pending].forEach(([id, run]) => (clearTimeout(id), run()));
+}`;
+
 export class Operator {
   /** Script errors, injected scripts, and requests to other addresses. */
   readonly troubles: string[] = [];
@@ -51,7 +63,17 @@ export class Operator {
   static async start(home: string): Promise<Operator> {
     const args = ['--disable-background-networking', '--disable-component-update'];
     const browser = autoClose(await chromium.launch({ executablePath: executablePath ?? '', args }));
-    return new Operator(browser, await browser.newPage({ viewport: { width: 1280, height: 800 } }), home);
+    const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
+    await page.addInitScript(TIMERS);
+    return new Operator(browser, page, home);
+  }
+
+  /** Resolves like `change`, and meanwhile makes the page poll twice a second. */
+  async polling(change: Promise<void>): Promise<void> {
+    const poll = (): void => void this.page.evaluate('runTimers()').catch(() => undefined);
+    const timer = setInterval(poll, 500);
+    poll();
+    await change.finally(() => clearInterval(timer));
   }
 
   async open(fragment = ''): Promise<void> {

@@ -1,6 +1,8 @@
-/** Simulates the passage of time by editing broker keys, so that tests neither wait for a timer nor race against it. */
+/** Simulates the passage of time by editing broker keys and ending delays, so that tests neither wait for a timer nor race against it. */
 import { BrokerKeys } from '../../src/broker/base/keys.ts';
 import type { RedisPort } from '../../src/redis/base/port.ts';
+import { reconnectNow } from '../../src/redis/connection/open-links.ts';
+import { onCleanup } from './cleanup.ts';
 
 const keys = new BrokerKeys();
 
@@ -30,4 +32,10 @@ export async function setGoneSince(redis: RedisPort, seconds = 1): Promise<void>
       if not redis.call('ZSCORE', KEYS[2], instance) then redis.call('ZADD', KEYS[1], ARGV[1], instance) end
     end`;
   await redis.command('EVAL', script, 2, keys.runners, keys.members, seconds);
+}
+
+/** Makes the lost connections of this process try again without their backoff, until the test's cleanups have run. */
+export function skipBackoffs(): void {
+  const timer = setInterval(reconnectNow, 100);
+  onCleanup(() => clearInterval(timer), { isLast: true });
 }

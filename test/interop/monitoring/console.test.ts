@@ -22,6 +22,7 @@ import { startPythonWorker, startWorker, type RunningWorker } from '../../suppor
 import { Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { freePort } from '../../support/redis.ts';
+import { skipBackoffs } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
 
 const HOSTILE = '<img src=x onerror=alert(1)>';
@@ -304,12 +305,12 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.open('tasks?search=steady.example&state=SUCCESS');
     await operator.row('Tasks', 'first@').hover();
     await mail('second');
-    await operator.sees('2 tasks in the history');
+    await operator.polling(operator.sees('2 tasks in the history'));
     expect(await rows.count()).toBe(1);
     await rows.getByRole('checkbox').check();
     await operator.moveAway();
     await mail('third');
-    await operator.sees('3 tasks in the history');
+    await operator.polling(operator.sees('3 tasks in the history'));
     expect(await rows.count()).toBe(1);
     await operator.button('Clear selection').click();
     await rows.first().getByText('third@').waitFor();
@@ -344,7 +345,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
       await dialog.locator('.hint').waitFor({ state: 'hidden' });
       await dialog.getByLabel('Positional').fill('[9007199254740993, 4]');
     });
-    await operator.sees('9007199254740997');
+    await operator.polling(operator.sees('9007199254740997'));
   });
 
   test("a job's page lists its steps with their states", async () => {
@@ -722,7 +723,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.open();
     await operator.table('Errors').waitFor();
     await page.route(/error-groups/u, (request) => request.fulfill({ json: { groups: [], total: 0 } }));
-    await page.getByRole('link', { name: 'All errors' }).waitFor({ state: 'detached' });
+    await operator.polling(page.getByRole('link', { name: 'All errors' }).waitFor({ state: 'detached' }));
     await page.unrouteAll({ behavior: 'wait' });
     await operator.open('queues/spare');
     const card = page.locator('.card', { hasText: 'The queue is empty.' });
@@ -778,7 +779,9 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.act('Run now: morning-digest', 'Sent morning-digest', yes);
     await until('its run', async () => (await app.history.list({ search: 'sent to digest@' })).total === 1);
     const [run] = (await app.history.list({ search: 'sent to digest@' })).tasks;
-    await operator.row('Schedules', 'morning-digest').locator(`[href$="${run?.id}"]`).getByText('success').waitFor();
+    await operator.polling(
+      operator.row('Schedules', 'morning-digest').locator(`[href$="${run?.id}"]`).getByText('success').waitFor(),
+    );
     await operator.row('Schedules', 'stock').locator(`[href$="${ids.retried}"]`).getByText('failure').waitFor();
     await operator.act('Disable: morning-digest', 'is disabled.', yes);
     expect((await redbeat.load('morning-digest'))?.enabled).toBe(false);
@@ -815,14 +818,15 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
   test('the page reports an unreachable manager or Redis, and recovers afterwards', async () => {
     await operator.open('tasks');
     await stopListening();
-    await operator.sees('The manager is not responding. This page keeps retrying');
+    await operator.polling(operator.sees('The manager is not responding. This page keeps retrying'));
     await listen();
-    await page.getByText('keeps retrying').waitFor({ state: 'hidden' });
+    await operator.polling(page.getByText('keeps retrying').waitFor({ state: 'hidden' }));
     proxy.refuse(true);
     proxy.cutAll();
-    await operator.sees('The manager cannot reach Redis');
+    await operator.polling(operator.sees('The manager cannot reach Redis'));
     proxy.refuse(false);
-    await page.getByText('keeps retrying').waitFor({ state: 'hidden' });
+    skipBackoffs();
+    await operator.polling(page.getByText('keeps retrying').waitFor({ state: 'hidden' }));
     await until('the gap to be noted', async () => (await app.history.coverage()).gaps.length > 0);
   });
 
