@@ -31,3 +31,14 @@ export async function checkTwice(
     await upkeep.search(signal);
   }
 }
+
+/** Lets the next round of a running upkeep search for lost messages, as if its last search had been ten seconds ago. */
+export async function makeSearchDue(app: Celeriac): Promise<void> {
+  const store = (await openJobStore(app)) as JobStore;
+  const { redis, keys } = store;
+  // Must be atomic: the upkeep deletes the field when it finds the message.
+  const script = `if redis.call('HEXISTS', KEYS[1], ARGV[1]) == 1 then redis.call('HSET', KEYS[1], ARGV[1], ARGV[2]) end`;
+  for (const id of (await redis.command('ZRANGE', keys.index('kept'), 0, -1)) as string[])
+    await redis.command('EVAL', script, 1, keys.record(id), FIELD.missingSinceMs, Date.now() - 10_000);
+  await store.delete(...((await redis.command('KEYS', keys.upkeep('searched', '*'))) as string[]));
+}

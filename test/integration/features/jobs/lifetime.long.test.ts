@@ -18,7 +18,7 @@ import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { releasedApp, whyNotReleased } from '../../../support/released.ts';
 import { makeDue } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
-import { checkTwice } from '../../../support/upkeep.ts';
+import { checkTwice, makeSearchDue } from '../../../support/upkeep.ts';
 import { testWorker } from '../../../support/worker.ts';
 
 const server = useRedis();
@@ -102,6 +102,12 @@ async function open(settings: Record<string, unknown> = {}, url = server.freshDb
     /** Deletes the parked messages, as a broker that loses data does. */
     loseMessages: () =>
       app.broker.command('DEL', brokerKeys.unacked, brokerKeys.unackedIndex, brokerKeys.parked('celery')),
+    /** Waits until a running upkeep has failed the job, without the pauses between its searches. */
+    failsAsLost: (id: string) =>
+      until(`${id} to fail`, async () => {
+        await makeSearchDue(app);
+        return (await manager.findJob(id))?.status === 'failed';
+      }),
     released: (id: string) =>
       until(
         `${id} to be released`,
@@ -446,7 +452,7 @@ describe('a job whose message is gone', () => {
     // This one is lost later than the others could be.
     const lost = await other.waitingOrder();
     await other.loseMessages();
-    await other.is(lost, 'failed');
+    await other.failsAsLost(lost);
     await shop.checked(ids[0] as string);
     for (const id of ids) expect(await manager.getJob(id)).not.toMatchObject({ status: 'failed' });
   });
@@ -468,7 +474,7 @@ describe('a job whose message is gone', () => {
     await other.work();
     const lost = await other.waitingOrder();
     await other.loseMessages();
-    await other.is(lost, 'failed');
+    await other.failsAsLost(lost);
     expect(await shop.manager.getJob(id)).toMatchObject({ status: 'running' });
   });
 
@@ -479,7 +485,7 @@ describe('a job whose message is gone', () => {
     await Promise.all([shop.work(), other.manager.start()]);
     const id = await shop.waitingOrder();
     await shop.loseMessages();
-    await shop.is(id, 'failed');
+    await shop.failsAsLost(id);
   });
 
   test('fails if it was resumed and has not started again', async () => {
@@ -493,7 +499,7 @@ describe('a job whose message is gone', () => {
     const next = await manager.resumeJob(id);
     await app.broker.command('DEL', 'celery');
     await shop.work();
-    await shop.is(next, 'failed');
+    await shop.failsAsLost(next);
     await shop.approve(id, await manager.resumeJob(id));
     expect(shop.done).toEqual(['charge']);
   });
