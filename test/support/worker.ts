@@ -1,7 +1,7 @@
 /** Creates a small in-process worker for an app's tasks. The caller starts it, and the fixture stops it. */
 import type { Celeriac } from '../../src/index.ts';
 import { Worker, type WorkerOptions } from '../../src/app/worker.ts';
-import { onCleanup } from './cleanup.ts';
+import { keepForFile, onCleanup } from './cleanup.ts';
 
 /** After a failed assertion, a task may wait forever for the test to release it. */
 const WARM_STOP_MS = 5000;
@@ -22,5 +22,15 @@ export function testWorker(app: Celeriac, options: Partial<WorkerOptions> = {}):
     const timer = setTimeout(() => void worker.stop('cold').catch(() => undefined), WARM_STOP_MS);
     await stopped.finally(() => clearTimeout(timer));
   });
+  return worker;
+}
+
+/**
+ * Creates a worker whose connections the test cuts. Its stop waits until the lost pops must have timed out, so the next test
+ * starts meanwhile. Its proxy needs `keepForFile`.
+ */
+export async function cutOffWorker(open: () => Celeriac, options: Partial<WorkerOptions>): Promise<Worker> {
+  const worker = await keepForFile(() => testWorker(open(), options));
+  onCleanup(() => void worker.stop());
   return worker;
 }

@@ -6,13 +6,14 @@ import { admissionKeys } from '../../../src/features/admission/keys.ts';
 import { Celeriac, JobManager, type AsyncResult, type TaskOptions } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
-import { autoClose, useRedis } from '../../support/fixture.ts';
+import { autoClose, keepForFile, useRedis } from '../../support/fixture.ts';
 import { snapshot } from '../../support/lost-writes.ts';
 import { Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { seededRandom } from '../../support/random.ts';
+import { skipBackoffs } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
-import { testWorker } from '../../support/worker.ts';
+import { cutOffWorker } from '../../support/worker.ts';
 
 const TASKS: Record<string, TaskOptions> = {
   skip: { unique: { by: '0' } },
@@ -59,12 +60,13 @@ beforeEach(async () => {
   const url = server.freshDb();
   [runs, gate] = [[], Promise.withResolvers()];
   redis = testPort(url);
-  proxy = await Proxy.start(url);
+  proxy = await keepForFile(() => Proxy.start(url));
   client = appOf(url);
+  skipBackoffs();
 });
 
-async function start(nodename = 'a@h'): Promise<ReturnType<typeof testWorker>> {
-  const worker = testWorker(appOf(proxy.url), { nodename, concurrency: 20 });
+async function start(nodename = 'a@h'): ReturnType<typeof cutOffWorker> {
+  const worker = await cutOffWorker(() => appOf(proxy.url), { nodename, concurrency: 20 });
   await worker.start();
   return worker;
 }
