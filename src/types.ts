@@ -121,3 +121,4 @@ export type { StandardSchema } from './tasks/arguments/standard-schema.ts';
 export type { AnyKwargs, DefineJob, DefineTask } from './tasks/options/typing.ts';
 export type { PoolName } from './worker/pool/create.ts';
 export type { StopMode } from './worker/worker.ts';
+export type { TemporalDuration, TemporalInstant } from './util/values/temporal.ts';

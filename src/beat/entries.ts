@@ -12,6 +12,7 @@ import { fromWireOptions, toWireOptions } from '../tasks/options/send-options.ts
 import { errorMessage } from '../util/values/error-message.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import type { EntryDefinition } from './entry.ts';
+import { intervalSeconds } from './schedules/interval.ts';
 import { readSchedule } from './schedules/read-schedule.ts';
 import type { Schedule } from './schedules/schedule.ts';
 import { isPlainObject } from '../util/values/objects.ts';
@@ -78,7 +79,7 @@ export function readEntry(name: string, fields: unknown, origin = 'beat_schedule
 
 function scheduleOf({ schedule: given, relative }: Readonly<Record<string, unknown>>, where: string): Schedule {
   // As in Celery's `maybe_schedule`, `relative` only applies if the schedule is a number of seconds.
-  const seconds = typeof given === 'string' ? parseNumber(given) : given;
+  const seconds = typeof given === 'string' ? parseNumber(given) : intervalSeconds(given, `${where}: its schedule`);
   return readSchedule(typeof seconds === 'number' ? { __type__: 'interval', every: seconds, relative } : given, where);
 }
 

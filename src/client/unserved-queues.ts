@@ -9,6 +9,7 @@ import type { Connection } from './connection.ts';
 import type { Sender, SendOptions } from './send.ts';
 import { SingleFlight } from '../util/async/single-flight.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
+import { withPlainTimes, type WithPlainTimes } from '../util/values/temporal.ts';
 
 interface App {
   readonly queues: Queues;
@@ -66,7 +67,12 @@ export class UnservedQueues {
   /** Records a sent task's name and route. The entry is garbage collected with the task's result object. */
   record(result: object, task: string, options: SendOptions): void {
     const { queue, exchange, routingKey } = options;
-    this.#sent.set(result, { task, route: { queue, exchange, routingKey }, due: dueOf(options), isExplained: false });
+    this.#sent.set(result, {
+      task,
+      route: { queue, exchange, routingKey },
+      due: dueOf(withPlainTimes(options)),
+      isExplained: false,
+    });
   }
 
   /** Says when the task is due, if that is in the future. */
@@ -200,7 +206,7 @@ interface Due {
 }
 
 /** Returns undefined for a call without a delay, and if the call's options alone do not give the time. */
-function dueOf({ countdown, eta, debounce }: SendOptions): Due | undefined {
+function dueOf({ countdown, eta, debounce }: WithPlainTimes<SendOptions>): Due | undefined {
   if (debounce !== undefined) return undefined;
   if (countdown) return { atMs: Date.now() + countdown * 1000, countdown };
   // The worker's settings decide the zone of a time without an offset.

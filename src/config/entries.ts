@@ -2,6 +2,7 @@
  * Types for the structured settings `task_routes`, `task_queues` and `beat_schedule`. Their values may also come from
  * files, so they are validated at runtime in client/routes.ts, broker/routing/queues.ts and beat/entries.ts.
  */
+import type { TemporalDuration } from '../util/values/temporal.ts';
 
 type SnakeCase<Name extends string> = Name extends `${infer First}${infer Rest}`
   ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
@@ -101,11 +102,12 @@ export type TaskQueues =
   | Readonly<Record<string, EitherCase<Omit<QueueOptions, 'name'>>>>;
 
 /**
- * When a periodic task runs: an interval in seconds, a cron expression, or the result of `crontab()`, `schedule()` or
+ * When a periodic task runs: an interval in seconds or as a Duration, a cron expression, or the result of `crontab()`, `schedule()` or
  * `solar()`.
  */
 export type PeriodicSchedule =
   | number
+  | TemporalDuration
   | string
   | {
       /** Returns the schedule in redbeat's JSON format. */

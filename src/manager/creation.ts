@@ -22,6 +22,7 @@ import { withDefaults } from '../tasks/arguments/defaults.ts';
 import { withInputAsKeywords } from '../tasks/input-keywords.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
+import type { WithPlainTimes } from '../util/values/temporal.ts';
 
 /** Options of `JobManager.createJob()`: the send options, and the data by which jobs are listed. */
 export interface CreateJobOptions extends Omit<SendOptions, 'taskId'> {
@@ -116,7 +117,7 @@ function priorityIn({ priority }: Readonly<Record<string, unknown>>): number | u
 }
 
 /** Returns the earliest start time of a job in Unix milliseconds, or null if it can start immediately. */
-function startTimeOf({ countdown, eta }: SendOptions): number | null {
+function startTimeOf({ countdown, eta }: WithPlainTimes<SendOptions>): number | null {
   if (countdown !== undefined && countdown > 0) return Date.now() + countdown * 1000;
   if (eta === undefined) return null;
   return eta instanceof Date ? eta.getTime() : (parseIso8601(eta)?.epochMs ?? null);

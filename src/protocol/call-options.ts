@@ -5,6 +5,7 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 import { parseIso8601 } from './values/iso8601.ts';
 import { saferepr } from './values/saferepr.ts';
 import { dateIsoformat } from './values/typed-values.ts';
+import { withPlainTimes, type WithPlainTimes } from '../util/values/temporal.ts';
 
 interface OptionType {
   readonly expected: string;
@@ -41,15 +42,15 @@ export type CheckedOption = keyof typeof OPTION_TYPES;
 const CHECKED = Object.keys(OPTION_TYPES) as CheckedOption[];
 
 /**
- * Validates the options and returns them with numeric strings converted to numbers, because Python workers cannot do
- * arithmetic on strings.
+ * Validates the options and returns them with Temporal values and numeric strings converted, because Python workers
+ * cannot do arithmetic on strings.
  *
  * @throws EncodeError if an option has a value that no worker could read.
  */
-export function checkedOptions<Options extends object>(options: Options): Options {
-  let checked = options;
+export function checkedOptions<Options extends object>(options: Options): WithPlainTimes<Options> {
+  let checked = withPlainTimes(options);
   for (const name of CHECKED) {
-    const given = (options as Readonly<Record<string, unknown>>)[name];
+    const given = (checked as Readonly<Record<string, unknown>>)[name];
     if (given === undefined || given === null) continue;
     const value = checkedOption(name, given);
     if (value !== given) checked = { ...checked, [name]: value };

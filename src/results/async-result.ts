@@ -27,6 +27,7 @@ import { ResultSet } from './result-set.ts';
 import { isResultTuple, tupleOf } from './result-tuple.ts';
 import { valueOf } from './value.ts';
 import { received } from '../protocol/forwarding.ts';
+import { plainTime } from '../util/values/temporal.ts';
 
 /** How many seconds before a timeout `get()` starts checking why the task is still pending. */
 const DIAGNOSIS_LEAD_S = 1.5;
@@ -73,7 +74,7 @@ export class AsyncResult<Result = unknown> implements ResultBase<Result> {
   async get(options: GetOptions = {}): Promise<Result> {
     checkGetOptions(options);
     const { propagate = true, signal, onUpdate, followParents = true } = options;
-    const timeout = options.timeout ?? Infinity;
+    const timeout = plainTime(options.timeout, 'duration', 'option timeout') ?? Infinity;
     const backend = await this.#ports.backend();
     if (isUnbounded(options)) this.refuseEndlessWait();
     const own = async (until: AbortSignal | undefined): Promise<Result> => {

@@ -7,11 +7,12 @@ import type { Backend } from '../backend/backend.ts';
 import type { ErrorRegistry } from '../protocol/exceptions.ts';
 import type { ResultTuple, TaskMeta } from '../protocol/result-meta.ts';
 import { nearestName } from '../util/values/nearest.ts';
+import { plainTime, type TemporalDuration } from '../util/values/temporal.ts';
 
 /** Options for waiting for a result. */
 export interface GetOptions {
   /** Seconds to wait before a TimeoutError is thrown. @defaultValue no limit */
-  readonly timeout?: number;
+  readonly timeout?: number | TemporalDuration;
   /** If false, `get` returns the error of a failed task instead of throwing it. @defaultValue true */
   readonly propagate?: boolean;
   /** Ends the wait when it is aborted. The task keeps running. */
@@ -36,7 +37,7 @@ export function checkGetOptions(options: unknown, method = 'get'): void {
       `${method}() takes its options as an object: ${method}({ timeout: ${String(options)} }), in seconds`,
     );
   const { timeout } = options as { readonly timeout?: unknown };
-  if (Number.isNaN(Number(timeout ?? 0)))
+  if (Number.isNaN(Number(plainTime(timeout, 'duration', 'option timeout') ?? 0)))
     throw new TypeError(`timeout must be a number of seconds, not ${String(timeout)}`);
   for (const name of Object.keys(options)) {
     if (GET_OPTIONS.includes(name)) continue;

@@ -20,6 +20,7 @@ import type { RedBeatEntry } from './record.ts';
 import { redbeatSettings } from './settings.ts';
 import { readEntry, RedBeatStore } from './store.ts';
 import { forwarded, received } from '../../protocol/forwarding.ts';
+import type { TemporalDuration } from '../../util/values/temporal.ts';
 
 /** The periodic task that `RedBeat.save` creates or replaces. */
 export interface RedBeatEntryOptions {
@@ -28,7 +29,7 @@ export interface RedBeatEntryOptions {
   /** The name of the task to send. */
   readonly task: string;
   /** When the task runs: `schedule(30)`, `crontab({ hour: 7, minute: 0 })`, or an interval in seconds. */
-  readonly schedule: Schedule | number;
+  readonly schedule: Schedule | number | TemporalDuration;
   /** The positional arguments of each call. */
   readonly args?: readonly unknown[];
   /** The keyword arguments of each call. */

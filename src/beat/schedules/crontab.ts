@@ -43,6 +43,8 @@ export interface CrontabOptions {
   readonly month_of_year?: CrontabField;
 }
 
+const NAMES = [...FIELD_NAMES.map(camelCase), 'timezone'];
+
 /**
  * Creates a cron-style schedule, by default in the time zone of the `timezone` setting.
  * @example
@@ -58,6 +60,12 @@ export function crontab(options: CrontabOptions = {}): Schedule {
   if (typeof options === 'number' || (arguments[1] as CrontabOptions | undefined)?.timezone !== undefined)
     throw new ConfigError("crontab() takes one object, such as { minute: 0, hour: 9, timezone: 'Asia/Tokyo' }");
   const given = new Map<string, unknown>(Object.entries(options).filter(([, value]) => value !== undefined));
+  // An inherited field, such as the getter `hour` of a Temporal.PlainTime, would count as omitted, and so as `*`.
+  const inherited = [...NAMES, ...FIELD_NAMES].find(
+    (name) => !given.has(name) && Reflect.get(Object(options), name) !== undefined,
+  );
+  if (inherited !== undefined || Object.prototype.toString.call(options).includes('Temporal.'))
+    throw new ConfigError('crontab() takes a plain object, such as { hour: time.hour, minute: time.minute }');
   const texts = FIELD_NAMES.map((name) => {
     const key = given.has(name) ? name : camelCase(name);
     const text = fieldText(given.get(key) ?? '*');
@@ -67,7 +75,7 @@ export function crontab(options: CrontabOptions = {}): Schedule {
   const zone = readZone(given.get('timezone') ?? null);
   given.delete('timezone');
   for (const unknown of given.keys()) {
-    const nearest = nearestName(unknown, [...FIELD_NAMES.map(camelCase), 'timezone']);
+    const nearest = nearestName(unknown, NAMES);
     throw new ConfigError(`a crontab has no "${unknown}"${nearest === null ? '' : `; did you mean "${nearest}"?`}`);
   }
   return new Crontab(Object.fromEntries(texts) as Record<FieldName, string>, zone);

@@ -3,6 +3,7 @@ import { ConfigError } from '../../errors.ts';
 import { shareType } from '../../util/values/share-type.ts';
 import type { Due, Schedule, ScheduleContext } from './schedule.ts';
 import { DAY, HOUR, instantOf, instantsOf, MINUTE, wallTimeAt } from '../../protocol/values/wall-clock.ts';
+import { plainTime, type TemporalDuration } from '../../util/values/temporal.ts';
 
 /** Options of `schedule()`, which runs a task at a fixed interval. */
 export interface IntervalOptions {
@@ -17,8 +18,17 @@ export interface IntervalOptions {
  * Creates a schedule that runs every `seconds` seconds, counted from the previous run. For example, `schedule(30)` runs
  * every 30 seconds, and `schedule(86_400, { relative: true })` runs at midnight.
  */
-export function schedule(seconds: number, options: IntervalOptions = {}): Schedule {
-  return new Interval(seconds, options.relative ?? false);
+export function schedule(seconds: number | TemporalDuration, options: IntervalOptions = {}): Schedule {
+  return new Interval(intervalSeconds(seconds), options.relative ?? false);
+}
+
+/** Returns a Duration as seconds, and any value that is not of Temporal unchanged. @throws ConfigError */
+export function intervalSeconds<Value>(value: Value, what = 'an interval'): Exclude<Value, TemporalDuration> | number {
+  try {
+    return plainTime(value, 'duration', what) as number;
+  } catch (cause) {
+    throw new ConfigError((cause as Error).message, { cause });
+  }
 }
 
 /** Maximum interval, about 3,000 years. Adding it to the last run time still gives a valid Date. */

@@ -14,6 +14,7 @@ import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
 import { search } from './waiting-actions.ts';
 import { isEarly } from './waiting-task.ts';
 import { waitsOf } from '../../protocol/waits.ts';
+import { withPlainTimes, type TemporalDuration, type TemporalInstant } from '../../util/values/temporal.ts';
 
 export interface StartWaitingOptions {
   /** The task's queue. It shortens the search for its message. @defaultValue all queues */
@@ -31,9 +32,9 @@ export interface StartReport {
 /** Options of `reschedule`. Give either `eta` or `countdown`. */
 export interface RescheduleOptions extends StartWaitingOptions {
   /** The new time, as a Date or in ISO 8601. A time that has passed starts the task now. */
-  readonly eta?: Date | string | undefined;
+  readonly eta?: Date | TemporalInstant | string | undefined;
   /** The new time in seconds from now. 0 starts the task now. */
-  readonly countdown?: number | undefined;
+  readonly countdown?: number | TemporalDuration | undefined;
 }
 
 export interface RescheduleReport extends StartReport {
@@ -85,7 +86,8 @@ export async function reschedule(
 }
 
 /** Returns null for a time that has come. */
-function readEta({ eta, countdown }: RescheduleOptions): Date | null {
+function readEta(options: RescheduleOptions): Date | null {
+  const { eta, countdown } = withPlainTimes(options);
   if ((eta == null) === (countdown == null)) throw new InputError('give the new time as either eta or countdown');
   const nowMs = Date.now();
   let ms = NaN;

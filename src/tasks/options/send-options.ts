@@ -8,6 +8,7 @@ import { nearestOption } from '../../util/values/nearest.ts';
 import { snakeCase } from '../../util/values/snake-case.ts';
 import { bullmqHint } from './bullmq-names.ts';
 import { isPlainObject, listOf } from '../../util/values/objects.ts';
+import { withPlainTimes, type TemporalDuration, type TemporalInstant } from '../../util/values/temporal.ts';
 
 /** Options for sending a task. An omitted option falls back to the task's options and then to the app's settings. */
 export interface SendOptions {
@@ -16,9 +17,9 @@ export interface SendOptions {
   /** The keyword arguments, which are matched to the handler's parameters by name. */
   readonly kwargs?: Readonly<Record<string, unknown>>;
   /** Delay in seconds before the task may start. Unless it is 0, it takes precedence over `eta`. */
-  readonly countdown?: number;
+  readonly countdown?: number | TemporalDuration;
   /** The earliest time at which the task may start. */
-  readonly eta?: Date | string;
+  readonly eta?: Date | TemporalInstant | string;
   /**
    * Debounces calls with the same key: only the last one runs. It is due `wait` seconds after it was made but at most
    * `maxWait` seconds after the first call. All these calls share one task id. A signature refuses this option.
@@ -29,7 +30,7 @@ export interface SendOptions {
     readonly maxWait?: number;
   };
   /** Discard the task if it has not started within this many seconds or by this time. */
-  readonly expires?: number | Date | string | null;
+  readonly expires?: number | TemporalDuration | Date | TemporalInstant | string | null;
   /** The target queue. It must be in `task_queues`, unless missing queues are created automatically. */
   readonly queue?: string;
   /** The exchange to publish to, together with `routingKey`, regardless of the queue. */
@@ -169,7 +170,7 @@ const KNOWN: ReadonlySet<string> = new Set([...OWN_NAMES, ...NOT_SENT, 'argsAsLi
  */
 export function toWireOptions(options: Omit<SendOptions, 'args' | 'kwargs'>): WireOptions {
   const wire: WireOptions = {};
-  const { stampedHeaders, stamps = {}, properties = {}, ...rest } = options;
+  const { stampedHeaders, stamps = {}, properties = {}, ...rest } = withPlainTimes(options);
   for (const [name, value] of Object.entries(rest)) {
     if (value === undefined) continue;
     const wireName = wireNames.get(name) ?? (names.has(name) || NOT_SENT.has(name) ? name : undefined);
@@ -183,7 +184,8 @@ export function toWireOptions(options: Omit<SendOptions, 'args' | 'kwargs'>): Wi
 }
 
 /** Like `toWireOptions`, for options that may already have their wire form. Stamps and unknown keys keep their names. */
-export function withWireNames(options: WireOptions): WireOptions {
+export function withWireNames(given: WireOptions): WireOptions {
+  const options = withPlainTimes(given);
   const isSendName = (name: string): boolean =>
     (name === 'stamps' || name === 'properties'
       ? isPlainObject(options[name])

@@ -11,6 +11,7 @@ import type { TaskOptions } from './options.ts';
 import { bytesHint, parseMemory, type ResourceLimits } from './resource-limits.ts';
 import { checkValue, count, describe, flag, hook, isSeconds, limit, listOf, name, seconds } from './row.ts';
 import type { OptionRow, OptionRows, Validator } from './row.ts';
+import { plainTime, type WithPlainTimes } from '../../util/values/temporal.ts';
 
 /** False for an arrow function, which may be meant as a predicate but would never be called. */
 const isClass = (item: unknown): boolean =>
@@ -138,7 +139,7 @@ type WithDefaults = Required<Pick<TaskOptions, NamesWith<'default'>>>;
 /**
  * Validated, frozen options with Celery's defaults filled in. Options that fall back to an app setting stay undefined.
  */
-export type ResolvedTaskOptions = WithDefaults & Omit<TaskOptions, keyof WithDefaults>;
+export type ResolvedTaskOptions = WithDefaults & WithPlainTimes<Omit<TaskOptions, keyof WithDefaults>>;
 
 /** Task options that are also send options. */
 export const TASK_SEND_OPTIONS = Object.entries(CORE_OPTIONS).flatMap(([option, row]) =>
@@ -165,7 +166,8 @@ export function resolveTaskOptions(taskName: string, options: unknown, table: Op
     throw new ConfigError(`${where}: its options must be an object, not ${describe(options)}`);
   const resolved: Record<string, unknown> = {};
   for (const [option, row] of table) if ('default' in row) resolved[option] = row.default;
-  for (const [option, value] of Object.entries(options)) {
+  for (const [option, given] of Object.entries(options)) {
+    const value = option === 'expires' ? plainTime(given, 'either', `${where}: option expires`) : given;
     const row = table.get(option);
     if (row === undefined) throw new ConfigError(`${where}: unknown option "${option}"${nameHint(option, table)}`);
     if (value === undefined) continue;

@@ -13,17 +13,18 @@ import type { CallStep } from '../waits/child-calls.ts';
 import type { ValueWait } from '../waits/value-wait.ts';
 import { RETRY_OPTIONS, stepRetryOf, type StepRetry } from './step-retry.ts';
 import { snapshot } from '../../../../protocol/snapshot.ts';
+import { plainTime, type TemporalDuration } from '../../../../util/values/temporal.ts';
 
 /** Options of `task.call` and `task.waitFor`. */
 export interface WaitOptions {
   /** Seconds from the step's first start after which it throws TimeoutError. @defaultValue no limit */
-  readonly timeout?: number | undefined;
+  readonly timeout?: number | TemporalDuration | undefined;
 }
 
 /** Options of a `task.waitFor` that returns a default at its timeout. */
 export interface WaitForOptions<Default> {
   /** Seconds from the step's first start after which it returns the default. */
-  readonly timeout: number;
+  readonly timeout: number | TemporalDuration;
   /** The step's result if no value has come in time. It is stored like a value, and so uses up the name. */
   readonly default: Default;
 }
@@ -74,8 +75,9 @@ export function callWork(name: string, signature: unknown, options: unknown): Wo
   return { kind: 'call', name, signature: snapshot(signature), untilMs: timeoutOf(name, options, CALL_OPTIONS) };
 }
 
-export function sleepWork(name: string, time: unknown): Work {
+export function sleepWork(name: string, given: unknown): Work {
   checkName(name, 'task.sleep(name, seconds)');
+  const time = plainTime(given, 'either', `the time of step "${name}"`);
   const untilMs = types.isDate(time) ? time.getTime() : typeof time === 'number' ? Date.now() + time * 1000 : NaN;
   if (!(untilMs <= MAX_TIME_MS))
     throw new TypeError(`step "${name}" needs a number of seconds or a Date, which must end before the year 10000`);
@@ -121,7 +123,8 @@ function timeoutOf(name: string, options: unknown, known: string): number | null
   if (options === undefined) return null;
   if (!isObjectNotArray(options) || Object.keys(options).some((key) => key !== 'timeout'))
     throw new TypeError(`step "${name}" has only ${known}: { timeout: 60 }`);
-  const { timeout = Infinity } = options;
+  const { timeout: given = Infinity } = options;
+  const timeout = plainTime(given, 'duration', `the timeout of step "${name}"`);
   if (typeof timeout !== 'number' || Number.isNaN(timeout))
     throw new TypeError(`the timeout of step "${name}" must be a number of seconds, not ${describe(timeout)}`);
   const untilMs = Math.ceil(Date.now() + Math.max(0, timeout) * 1000);
