@@ -121,6 +121,7 @@ export type { CursorOptions, CursorResult, CursorSource } from './features/jobs/
 export { inBatches, type ProcessOptions, type ProcessResult } from './features/jobs/run/lists/process-items.ts';
 export { Ignore, Pause, Reject, Retry, type SnoozeOptions } from './tasks/outcome/predicates.ts';
 export type { TaskRequest } from './tasks/outcome/request.ts';
+export type { Received, RegisteredTypes } from './protocol/values/received.ts';
 export { defineResource, type Resource } from './tasks/context/resources.ts';
 // This empty re-export makes the compiler include types.ts, which provides 'celeriac/types'.
 export type {} from './types.ts';

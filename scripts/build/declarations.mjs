@@ -13,6 +13,22 @@ const REPLACED = new Map([
   ['tasks/context/composed.d.ts', "export type { TaskContext as PublicContext } from '../../app/context.ts';\n"],
 ]);
 
+/** The files of the running task's classes. Their methods throw if they are taken off it, as in `({ step }) =>`. */
+const NEED_THIS = ['app/context.d.ts', 'tasks/context/context.d.ts'];
+
+/**
+ * Gives each method of a file's classes the parameter `this: object`, so that a call without an object does not compile.
+ * The source cannot: that type would apply to the method's body, and the class as the type would refuse `Pick<TaskContext, 'step'>`.
+ * @param {string} code
+ */
+const withThis = (code) =>
+  code.replaceAll(/^export declare class [^]*?^\}/gmu, (members) =>
+    members.replaceAll(
+      /^( {4}(?!constructor)\w+(?:<[^(]*>)?\()(\)?)/gmu,
+      (_, head, end) => `${head}this: object${end || ', '}`,
+    ),
+  );
+
 /** Whether a file of dist declares a module that src still has. @param {string} fileName */
 export const isCurrentDeclaration = (fileName) =>
   fileName.endsWith('.d.ts') && existsSync(inRoot('src', fileName.replace(/\.d\.ts$/u, '.ts')));
@@ -41,7 +57,7 @@ export function reachableDeclarations(folder, entries) {
   const fileNames = new Set(entries);
   for (const fileName of fileNames) {
     const code = REPLACED.get(fileName) ?? readFileSync(join(folder, fileName), 'utf8');
-    outputs.push({ fileName, code });
+    outputs.push({ fileName, code: NEED_THIS.includes(fileName) ? withThis(code) : code });
     for (const [, path] of code.matchAll(RELATIVE_IMPORT)) {
       const imported = posix.join(posix.dirname(fileName), `${path}.d.ts`);
       // An example in a doc comment can name a file that does not exist.

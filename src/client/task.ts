@@ -11,6 +11,7 @@ import { chunks, signature, xmap, xstarmap, type SignatureOptions } from '../can
 import type { Chunks, ItemMap } from '../canvas/maps.ts';
 import type { TaskSignature } from '../canvas/signature.ts';
 import type { Config } from '../config/config.ts';
+import type { Received } from '../protocol/values/received.ts';
 import { argsWithDefaults, filledIn } from '../tasks/arguments/defaults.ts';
 import { withInputAsKeywords } from '../tasks/input-keywords.ts';
 import { createRequest } from '../tasks/outcome/request.ts';
@@ -247,8 +248,14 @@ export class Task<
  */
 export interface ClientTask extends TaskKind {
   /** The resulting task type. */
-  readonly type: Task<KindArgs<this>, this['result'], KindKwargs<this>>;
+  readonly type: DirectRun<KindArgs<this>, this['result']> &
+    Task<KindArgs<this>, Received<this['result']>, KindKwargs<this>>;
 }
+
+/** `run()` sends nothing, so it gives the handler's own result. */
+type DirectRun<Args extends readonly unknown[], Result> = [Received<Result>] extends [Result]
+  ? unknown
+  : { run(...args: Args): Promise<Result> };
 
 /** An eager call does not reach the sender, which makes these checks for other calls. */
 function checkEagerOptions({ throw: _, ...options }: EagerOptions): void {

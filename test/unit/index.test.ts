@@ -21,10 +21,10 @@ const TYPES = `
   DeadLetter DeadLetterChoice DeadLetterPage DeadLetterQuery DeadLetters
   PauseOptions PauseReport QueueStatus TaskPlace WaitOptions WaitingStep WaitsFor Whereabouts Blocker WhyOptions
   AnySignature FreezeOptions ResultBase RevokeOptions SignatureLike SignatureOptions StampOptions StampingVisitor Stamps TaskSignature TaskSignatureOptions
-  ApplyOptions CommandHandler CommandOptions CommandWorker ConnectOptions EagerApplyOptions ExchangeOptions ExchangeType GetOptions LogFields LogOptions Logger Middleware QueueOptions Receiver Resource RetryOptions SendOptions SentValue
+  ApplyOptions CommandHandler CommandOptions CommandWorker ConnectOptions EagerApplyOptions ExchangeOptions ExchangeType GetOptions LogFields LogOptions Logger Middleware QueueOptions Received Receiver Resource RetryOptions SendOptions SentValue
   Signal SignalPayload TaskHooks TaskLogger TaskOptions TaskRequest WireException WorkerInstance
   RemoteKeywordTask RemoteTask TaskClient StartWorkerOptions StartedWorker
-  CrontabField CrontabOptions Due IntervalOptions Schedule ScheduleContext SecurityOptions SerializerOptions SolarEvent RedBeatEntry RedBeatEntryOptions
+  CrontabField CrontabOptions Due IntervalOptions Schedule ScheduleContext SecurityOptions SerializerOptions SolarEvent RedBeatEntry RedBeatEntryOptions RegisteredTypes
 `;
 
 const names = (text: string): string[] => text.trim().split(/\s+/).toSorted();

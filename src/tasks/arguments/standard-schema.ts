@@ -9,6 +9,8 @@ export interface StandardSchema<Input = unknown, Output = Input> {
     readonly version: 1;
     readonly vendor: string;
     readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>;
+    /** The converter of Standard JSON Schema, which not every library has. */
+    readonly jsonSchema?: { input(options: never): unknown } | undefined;
     readonly types?: { readonly input: Input; readonly output: Output } | undefined;
   };
 }
@@ -49,4 +51,46 @@ export function schemaKeys(schema: StandardSchema): readonly string[] | null {
   return isStandardSchema(wrapper?.innerType) && wrapper.catchValue === undefined
     ? schemaKeys(wrapper.innerType)
     : null;
+}
+
+/** The parts of a JSON Schema that tell the fields of an object. */
+interface JsonSchema {
+  readonly type?: string | readonly string[];
+  readonly properties?: object;
+  readonly $ref?: string;
+  readonly $defs?: Readonly<Record<string, JsonSchema>>;
+  readonly anyOf?: readonly JsonSchema[];
+  readonly oneOf?: readonly JsonSchema[];
+  readonly allOf?: readonly JsonSchema[];
+}
+
+/** By default, zod, ArkType and valibot each throw for a field that JSON Schema cannot describe, such as a Date. */
+const LENIENT = { unrepresentable: 'any', fallback: ({ base }: { base: unknown }) => base, errorMode: 'ignore' };
+
+/**
+ * Returns the fields of all objects that a schema accepts, in no dependable order. The name '' stands for any field, as in
+ * a record. Returns null if the schema gives no JSON Schema.
+ */
+export function inputFields(schema: StandardSchema): readonly string[] | null {
+  let root: JsonSchema | undefined;
+  try {
+    root = schema['~standard'].jsonSchema?.input({
+      target: 'draft-2020-12',
+      libraryOptions: LENIENT,
+    } as never) as JsonSchema | undefined;
+  } catch {
+    return null; // The standard lets a converter throw.
+  }
+  if (root === undefined) return null;
+  const fields = new Set<string>();
+  // The loop also visits the parts that it adds to the set.
+  const parts = new Set([root]);
+  for (const { type = 'object', properties, $ref, anyOf = [], oneOf = [], allOf = [] } of parts) {
+    const target = $ref === undefined ? [] : [$ref === '#' ? root : (root.$defs?.[$ref.replace('#/$defs/', '')] ?? {})];
+    const inner = [...anyOf, ...oneOf, ...allOf, ...target];
+    for (const part of inner) parts.add(part);
+    if (properties !== undefined) for (const name of Object.keys(properties)) fields.add(name);
+    else if (inner.length === 0 && type.includes('object')) fields.add('');
+  }
+  return [...fields];
 }

@@ -2,6 +2,7 @@
  * Infers a task's argument and result types from its handler or schema. The client supplies the task type that wraps
  * them (`Kind`). This file has no runtime code. Its tests are in test/types.
  */
+import type { Changes, Unless } from '../../protocol/values/received.ts';
 import { type TaskContext } from '../context/context.ts';
 import { type TaskHooks, type TaskOptions } from './options.ts';
 import { type SchemaInput, type SchemaOutput, type StandardSchema } from '../arguments/standard-schema.ts';
@@ -68,11 +69,52 @@ type ApplySchema<Kind extends TaskKind, Schema extends StandardSchema, Returned>
 type OtherOptions<Context> = Omit<TaskOptions<Context>, 'bind' | 'args'>;
 
 /**
- * Any handler. The parameters are `never` instead of `unknown` so that an unannotated parameter with a default, such as
- * `z = 0`, still gets its type from the default.
+ * Any handler. Its parameters are `never`, so that one with a default and no annotation, such as `z = 0`, gets its type
+ * from the default. They become `never` only with `Late`, a type parameter that nothing infers, because the compiler
+ * checks the default of a pattern, as in `{ gzip = false } = {}`, before that.
  */
-type AnyHandler = (...args: never[]) => unknown;
-type AnyBoundHandler<Context> = (task: Context, ...args: never[]) => unknown;
+type AnyHandler<Late> = (...args: Unless<Late>[]) => unknown;
+type AnyBoundHandler<Context, Late> = (task: Context, ...args: Unless<Late>[]) => unknown;
+
+type ChangedArgs<Args extends readonly unknown[]> = { [At in keyof Args]-?: Changes<Args[At]> }[number];
+
+/**
+ * Refuses a handler if one of its arguments would arrive as another type. For a class or object, it goes with the task's
+ * name, because it would keep a union of them from being inferred.
+ */
+export type Arrives<Args extends readonly unknown[]> = Unless<ChangedArgs<Args>>;
+
+/** Refuses a schema that accepts no object, because the arguments of a call are its fields. */
+export type OfObject<Schema extends StandardSchema> = Schema & Unless<NoObject<SchemaInput<Schema>>>;
+type NoObject<Input> = unknown extends Input
+  ? never
+  : [Exclude<Extract<Input, object>, readonly unknown[]>] extends [never]
+    ? 'The schema must be that of an object, whose fields are the arguments'
+    : never;
+
+/** Overloads that accept no handler. They explain a refusal, because the compiler reports the error of the last overload. */
+interface Refusals<Context, Kind extends TaskKind> {
+  /** Accepts no handler. Its error says why the other forms have refused it. */
+  <Handler>(name: string, handler: Handler & Explained<Handler>): ApplyKind<Kind, never[], unknown>;
+  /** Accepts no handler either. */
+  <Handler, Schema>(
+    name: string,
+    options: TaskOptions<Context> & { readonly args?: Schema },
+    handler: Handler & Explained<Handler, Schema>,
+  ): ApplyKind<Kind, never[], unknown>;
+}
+
+type Explained<Handler, Schema = unknown> = StandardSchema extends Schema
+  ? Or<
+      `${ChangedArgs<WithoutContext<ParametersOf<Handler>>> & string}. Declare that, or build the value with a schema`,
+      'The handler must be a function or have a method run, which takes the running task first if it is bound'
+    >
+  : Or<
+      NoObject<SchemaInput<Extract<Schema, StandardSchema>>>,
+      "The handler must take the schema's output, after the running task if it is bound"
+    >;
+type Or<Text, Otherwise> = [Text] extends [never] ? Otherwise : Text;
+type ParametersOf<Handler> = ArgsOf<Handler extends OrClass<{ run: infer Run }> ? Run : Handler>;
 
 /** A handler object with a `run` method and optional hooks. */
 type HandlerObject<Context> = { run(...args: never[]): unknown } & TaskHooks<Context>;
@@ -121,11 +163,11 @@ type WithoutFirst<Args extends readonly unknown[]> = Args extends []
  * The overloads of `app.task`. `Context` is the first argument of a bound handler, and `Kind` builds the task's type
  * from its arguments and result. A task with a schema is called with one object, the schema's input.
  */
-export interface DefineTask<Context, Kind extends TaskKind> {
+export interface DefineTask<Context, Kind extends TaskKind> extends Refusals<Context, Kind> {
   /** Registers a function as a task. Every parameter of the function is a task argument. */
-  <Handler extends AnyHandler>(
+  <Handler, Late = 0>(
     name: string,
-    handler: Handler,
+    handler: Handler & AnyHandler<Late> & Arrives<ArgsOf<Handler>>,
   ): ApplyKind<Kind, ArgsOf<Handler>, TaskResult<ReturnOf<Handler>>>;
 
   /**
@@ -134,91 +176,91 @@ export interface DefineTask<Context, Kind extends TaskKind> {
    */
   <Schema extends StandardSchema, Returned>(
     name: string,
-    options: OtherOptions<Context> & { readonly bind: true; readonly args: Schema },
+    options: OtherOptions<Context> & { readonly bind: true; readonly args: OfObject<Schema> },
     handler: ((task: Context, input: SchemaOutput<Schema>) => Returned) | BoundSchemaObject<Context, Schema, Returned>,
   ): ApplySchema<Kind, Schema, Returned>;
 
   /** Registers a task with a schema. The handler receives the validated object. */
   <Schema extends StandardSchema, Returned>(
     name: string,
-    options: OtherOptions<Context> & { readonly bind?: false; readonly args: Schema },
+    options: OtherOptions<Context> & { readonly bind?: false; readonly args: OfObject<Schema> },
     handler: ((input: SchemaOutput<Schema>) => Returned) | SchemaObject<Context, Schema, Returned>,
   ): ApplySchema<Kind, Schema, Returned>;
 
   /** Registers a bound task. The handler receives the running task, followed by the arguments. */
-  <Handler extends AnyBoundHandler<Context>>(
+  <Handler, Late = 0>(
     name: string,
     options: OtherOptions<Context> & { readonly bind: true; readonly args?: never },
-    handler: Handler,
+    handler: Handler & AnyBoundHandler<Context, Late> & Arrives<WithoutFirst<ArgsOf<Handler>>>,
   ): ApplyKind<Kind, WithoutFirst<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
 
   /** Registers a function as a task, with options. */
-  <Handler extends AnyHandler>(
+  <Handler, Late = 0>(
     name: string,
     options: OtherOptions<Context> & { readonly bind?: false; readonly args?: never },
-    handler: Handler,
+    handler: Handler & AnyHandler<Late> & Arrives<ArgsOf<Handler>>,
   ): ApplyKind<Kind, ArgsOf<Handler>, TaskResult<ReturnOf<Handler>>>;
 
   /**
    * Registers a class or object with a `run` method and optional hooks. Every parameter of `run` is a task argument.
    */
   <Instance extends HandlerObject<Context>>(
-    name: string,
+    name: string & Arrives<ArgsOf<Instance['run']>>,
     handler: OrClass<Instance>,
   ): ApplyKind<Kind, ArgsOf<Instance['run']>, TaskResult<ReturnOf<Instance['run']>>>;
 
   /** Registers a class or object as a bound task. `run` receives the running task, followed by the arguments. */
   <Instance extends BoundObject<Context>>(
-    name: string,
+    name: string & Arrives<WithoutFirst<ArgsOf<Instance['run']>>>,
     options: OtherOptions<Context> & { readonly bind: true; readonly args?: never },
     handler: OrClass<Instance>,
   ): ApplyKind<Kind, WithoutFirst<ArgsOf<Instance['run']>>, TaskResult<ReturnOf<Instance['run']>>>;
 
   /** Registers a class or object as a task, with options. */
   <Instance extends HandlerObject<Context>>(
-    name: string,
+    name: string & Arrives<ArgsOf<Instance['run']>>,
     options: OtherOptions<Context> & { readonly bind?: false; readonly args?: never },
     handler: OrClass<Instance>,
   ): ApplyKind<Kind, ArgsOf<Instance['run']>, TaskResult<ReturnOf<Instance['run']>>>;
 
   /** Registers a bound task whose options combine a TaskOptions variable with `bind: true`. */
-  <Handler extends AnyBoundHandler<Context>, Options extends TaskOptions<Context> & { readonly bind: true }>(
+  <Handler, Options extends TaskOptions<Context> & { readonly bind: true }, Late = 0>(
     name: string,
     options: Options & FromOptionsVariable<Options>,
-    handler: Handler,
+    handler: Handler & AnyBoundHandler<Context, Late> & Arrives<WithoutFirst<ArgsOf<Handler>>>,
   ): ApplyKind<Kind, WithoutFirst<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
 
   /**
    * Registers a task whose options are a TaskOptions variable. A first parameter declared as TaskContext receives the
    * running task.
    */
-  <Handler extends AnyHandler, Options extends TaskOptions<Context>>(
+  <Handler, Options extends TaskOptions<Context>, Late = 0>(
     name: string,
     options: Options & FromOptionsVariable<Options>,
-    handler: Handler,
+    handler: Handler & AnyHandler<Late> & Arrives<WithoutContext<ArgsOf<Handler>>>,
   ): ApplyKind<Kind, WithoutContext<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
 }
 
 /** The overloads of `app.job`: those of `app.task` with `bind: true`, which it sets together with `job`. */
-export interface DefineJob<Context, Kind extends TaskKind> {
+export interface DefineJob<Context, Kind extends TaskKind> extends Refusals<Context, Kind> {
   /** The handler receives the running task, followed by the arguments. */
-  <Handler extends AnyBoundHandler<Context>>(
+  <Handler, Late = 0>(
     name: string,
-    handler: Handler,
+    handler: Handler & AnyBoundHandler<Context, Late> & Arrives<WithoutFirst<ArgsOf<Handler>>>,
   ): ApplyKind<Kind, WithoutFirst<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
 
   /** With a schema, the handler receives the running task and the validated object. */
   <Schema extends StandardSchema, Returned>(
     name: string,
-    options: Omit<OtherOptions<Context>, 'job'> & { readonly args: Schema },
+    options: Omit<OtherOptions<Context>, 'job'> & { readonly args: OfObject<Schema> },
     handler: (task: Context, input: SchemaOutput<Schema>) => Returned,
   ): ApplySchema<Kind, Schema, Returned>;
 
   /** With options. */
-  <Handler extends AnyBoundHandler<Context>>(
+  <Handler, Late = 0>(
     name: string,
     options: Omit<OtherOptions<Context>, 'job'> & { readonly args?: never },
-    handler: Handler,
+    handler: Handler & AnyBoundHandler<Context, Late> & Arrives<WithoutFirst<ArgsOf<Handler>>>,
   ): ApplyKind<Kind, WithoutFirst<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
 }
 

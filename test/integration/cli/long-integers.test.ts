@@ -39,6 +39,6 @@ test.each(['json', 'yaml'])('a file with .%s keeps a long id, and may use sys.ma
   const app = autoClose(new Celeriac('shop', { brokerUrl: server.freshDb() }));
   app.configFromObject(file);
   expect(app.config).toMatchObject({ beatSchedule: { close: { args: [ID] } }, resultExpires: Number(never) });
-  await expect(app.task('close', (account: bigint) => account).delay(ID)).resolves.toHaveProperty('id');
+  await expect(app.task('close', (account: number | bigint) => account).delay(ID)).resolves.toHaveProperty('id');
   await expect(app.sendTask('py.close')).resolves.toHaveProperty('id');
 });

@@ -206,8 +206,8 @@ test('null stays null, also in a cache, and so does undefined in an array or sta
 });
 
 test('an argument is missing if its sender neither passes it nor knows its parameter', async () => {
-  for (const sent of [web.remote('search').delay('a'), client()('search').delay('a'), search.s('a').delay()])
-    await expect(get(sent)).rejects.toThrow("missing 1 required positional argument: 'limit'");
+  for (const call of [web.remote('search').s('a'), client()('search').si('a'), search.s('a')])
+    await expect(get(call.delay())).rejects.toThrow("missing 1 required positional argument: 'limit'");
 });
 
 test('a result is the same from a worker, from runTask and in eager mode', async () => {

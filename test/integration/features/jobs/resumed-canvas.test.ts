@@ -145,7 +145,7 @@ test('a resume keeps the serializer and the types of the arguments, and a proces
   app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, acceptContent: ['linked', 'json'] }));
   app.configure({ logger: keepingLogger([]) });
   const seen: unknown[] = [];
-  app.task('fetch', { job: true, bind: true }, async (task, link: URL, id: bigint) => {
+  app.task('fetch', { job: true, bind: true }, async (task, link: string | URL, id: number | bigint) => {
     await task.step('begin', () => 1);
     if (seen.push([link instanceof URL, id]) === 1) throw new Error('down');
   });

@@ -45,7 +45,10 @@ describe('a schema builds one input object from the arguments', () => {
     const union = z.union([z.object({ x: z.number() }), z.object({ y: z.number() })]);
     const bind = compileSchema('t', 't', union, { params: ['x', 'y'] });
     expect([bind([1], {}), bind([], { y: 1 })]).toEqual([{ x: 1 }, { y: 1 }]);
-    expect(() => compileSchema('t', 't', union)).toThrow(/does not list its fields.* option params/u);
+    const { version, vendor, validate } = union['~standard'];
+    expect(() => compileSchema('t', 't', { '~standard': { version, vendor, validate } })).toThrow(
+      /does not list its fields.* option params/u,
+    );
     expect(compileSchema('t', 't', z.record(z.string(), z.number()), { params: [] })([{ y: 1 }], {})).toEqual({ y: 1 });
   });
 
@@ -54,7 +57,37 @@ describe('a schema builds one input object from the arguments', () => {
     const fallback = { to: '', dryRun: false };
     for (const wrapped of [object.readonly(), object.optional(), object.default(fallback).readonly()])
       expect(compileSchema('t', 't', wrapped)(['a'], { dry_run: true })).toEqual({ to: 'a', dryRun: true });
-    expect(() => compileSchema('t', 't', object.catch(fallback))).toThrow('does not list its fields');
+    const caught = compileSchema('t', 't', object.catch(fallback));
+    expect(caught([{ to: 'a', dry_run: true }], {})).toEqual({ to: 'a', dryRun: true });
+  });
+
+  const mail = z.object({ to: z.string(), dryRun: z.boolean(), at: z.date().optional() });
+  const tree = z.object({
+    get parent() {
+      return tree.optional();
+    },
+    name: z.string(),
+  });
+
+  test.each([
+    ['a union', z.union([tree, mail]).nullable()],
+    ['an intersection', mail.and(z.object({}))],
+    ['a reference', z.lazy(() => mail.meta({ id: 'mail' }))],
+    ['a preprocessed object', z.preprocess((input) => input, mail)],
+  ])('taking the fields of %s from its JSON Schema, without guessing their order', (_, schema) => {
+    const bind = compileSchema('t', 't', schema);
+    const input = { to: 'a', dry_run: true };
+    for (const bound of [bind([], input), bind([input], {})]) expect(bound).toEqual({ to: 'a', dryRun: true });
+    expect(() => bind(['a', true], {})).toThrow(/takes 0 positional .* option params/u);
+  });
+
+  test('using the order of a transformed object', () => {
+    const schema = mail.transform(({ to, dryRun }) => `${to} ${dryRun}`);
+    expect(compileSchema('t', 't', schema)(['a'], { dry_run: true })).toBe('a true');
+  });
+
+  test('leaving the keys of a record as they are', () => {
+    expect(compileSchema('t', 't', z.record(z.string(), z.number()))([], { a_b: 1 })).toEqual({ a_b: 1 });
   });
 
   test('and applies its transforms', () => {
