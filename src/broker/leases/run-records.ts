@@ -3,7 +3,7 @@
  * can fail the task if its own dies. The message is never delivered again.
  *
  *   who                  does                                                    in
- *   the run's worker     writes the record, and deletes it before any outcome    worker/gates/recorded-runs.ts
+ *   the run's worker     writes the record with the ack, and deletes it          worker/gates/recorded-runs.ts
  *   another worker       takes it, fails the task, and deletes it                worker/lost-runs.ts
  *   a rerun or revoke    takes it, and deletes it                                operations/rerun/recorded-run.ts
  *

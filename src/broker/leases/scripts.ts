@@ -207,27 +207,24 @@ export const DEAD_LETTER_LISTED = defineScript({
   reply: reply.flag,
 });
 
-export interface RunChange extends RunRecord {
-  /** The instance under which the record is written, and its entry. Without it, the record is deleted. */
-  readonly next?: { readonly instance: string; readonly entry: string };
-}
-
-/** @returns for each change whether it was refused, because another process has taken the record */
-export const UPDATE_RUNS = defineScript({
-  file: 'broker/leases/lua/update-runs.lua',
-  call: (keys: BrokerKeys, changes: readonly RunChange[]) => ({
-    keys: [
-      keys.runners,
-      keys.expiry,
-      ...changes.flatMap(({ instance, next }) => [
-        keys.runRecords(instance),
-        keys.answers(instance),
-        keys.runRecords(next?.instance ?? instance),
-      ]),
-    ],
-    args: changes.flatMap(({ instance, name, next }) => [instance, next?.instance ?? '', name, next?.entry ?? '']),
+/** @returns true if another process has taken the record */
+export const REWRITE_RUN = defineScript({
+  file: 'broker/leases/lua/rewrite-run.lua',
+  call: (keys: BrokerKeys, { instance, name }: RunRecord, nextInstance: string, entry: string) => ({
+    keys: [...recordKeys(keys, instance), keys.answers(instance), keys.runRecords(nextInstance)],
+    args: [instance, nextInstance, name, entry],
   }),
-  reply: reply.list(reply.flag),
+  reply: reply.flag,
+});
+
+/** @returns the names of the records that another process has taken */
+export const END_RUNS = defineScript({
+  file: 'broker/leases/lua/end-runs.lua',
+  call: (keys: BrokerKeys, instance: string, names: readonly string[]) => ({
+    keys: [...recordKeys(keys, instance), keys.answers(instance)],
+    args: [instance, ...names],
+  }),
+  reply: reply.list(reply.text),
 });
 
 export const FIND_DEAD_RUNNERS = defineScript({

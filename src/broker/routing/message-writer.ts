@@ -11,6 +11,8 @@ export interface MessageWrite {
   readonly key: string;
   readonly text: string | Buffer;
   readonly mark?: SendMark | undefined;
+  /** The run record that the message deletes (handover.ts). */
+  readonly ends?: { readonly recordsKey: string; readonly answersKey: string; readonly name: string };
 }
 
 /** Consecutive messages for one list, which share an LPUSH. */
@@ -18,6 +20,9 @@ interface Series {
   readonly list: string;
   readonly start: number;
   readonly texts: RedisArgument[];
+  /** The keys of the run records that the messages delete, and their names. */
+  readonly ends: MessageWrite['ends'];
+  readonly names: string[];
 }
 
 /** Servers and proxies limit the size of a command. A larger message is sent alone, so that only it can be refused. */
@@ -26,9 +31,12 @@ const MAX_CALL_BYTES = 256 * 1024;
 export const PUSH = defineScript({
   file: 'broker/routing/lua/push.lua',
   call: (series: readonly Series[]) => {
-    const args: RedisArgument[] = [];
-    for (const { texts } of series) args.push(texts.length, ...texts);
-    return { keys: series.map(({ list }) => list), args };
+    const [keys, args]: [string[], RedisArgument[]] = [[], []];
+    for (const { list, texts, ends, names } of series) {
+      keys.push(list, ...(ends ? [ends.recordsKey, ends.answersKey] : []));
+      args.push(texts.length, names.length, ...texts, ...names);
+    }
+    return { keys, args };
   },
   reply: reply.rows({ index: reply.integer, error: reply.text }),
 });
@@ -44,7 +52,10 @@ export class MessageWriter {
     redis.on('lost', () => (this.#isLoaded = false));
   }
 
-  /** Returns an Error for each message that has failed, and the number of receivers for each PUBLISH. */
+  /**
+   * Returns an Error for each message that has failed, false for each that could not delete its run record, and the number
+   * of receivers for each PUBLISH.
+   */
   write(messages: readonly MessageWrite[]): Promise<unknown[]> {
     let bytes = messages[0]?.text.length ?? 0;
     const send = (): Promise<unknown[]> =>
@@ -67,21 +78,24 @@ export class MessageWriter {
       this.#isLoaded = true;
       this.#redis.command('SCRIPT', 'LOAD', PUSH.lua).catch(() => undefined);
     }
-    return this.#marks.send({ run: (redis) => push(redis, part), fallback: plainly, mark });
+    const fallback = part.some(({ ends }) => ends !== undefined) ? undefined : plainly;
+    return this.#marks.send({ run: (redis) => push(redis, part), fallback, mark });
   };
 }
 
 async function push(redis: MarkedPort, messages: readonly MessageWrite[]): Promise<unknown[]> {
   const series: Series[] = [];
-  for (const [start, { key, text }] of messages.entries()) {
-    const last = series.at(-1);
-    if (last?.list === key) last.texts.push(text);
-    else series.push({ list: key, start, texts: [text] });
+  for (const [start, { key, text, ends }] of messages.entries()) {
+    let last = series.at(-1);
+    if (last?.list !== key || last.ends?.recordsKey !== ends?.recordsKey)
+      series.push((last = { list: key, start, texts: [], ends, names: [] }));
+    last.texts.push(text);
+    if (ends !== undefined) last.names.push(ends.name);
   }
-  const replies = messages.map((): Error | null => null);
+  const replies = messages.map((): Error | false | null => null);
   for (const { index, error } of await PUSH.run(redis, series)) {
     const { start, texts } = series[index] as Series;
-    replies.fill(replyError(new Error(error)), start, start + texts.length);
+    replies.fill(error !== '' && replyError(new Error(error)), start, start + texts.length);
   }
   return replies;
 }

@@ -14,7 +14,7 @@ export interface RecordedMessage {
   readonly discard: () => Promise<boolean>;
 }
 
-/** Returns null if the task was lost with a Python worker, or before its run got a record. */
+/** Returns null if the task was lost with a Python worker, or its run has no record. */
 export async function recordedMessageOf(
   { redis, settings }: OperationsPorts,
   id: string,

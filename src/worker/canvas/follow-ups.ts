@@ -2,6 +2,7 @@
  * Canvas operations (callbacks, errbacks, chains and chords) that run when a task has finished. Follow-up tasks are
  * sent on behalf of the finished task, so they have it as their parent and are listed among its children.
  */
+import { HANDOVER, type HandingOver } from '../../broker/routing/handover.ts';
 import type { WireException } from '../../protocol/exceptions.ts';
 import { EncodedJson } from '../../protocol/serializers/json.ts';
 import type { ResultTuple } from '../../protocol/result-meta.ts';
@@ -56,12 +57,12 @@ export function hasNoFailureFollowUps({ errbacks, chain, chord }: TaskEmbed): bo
 }
 
 export function followUps(ports: FollowUpPorts): FollowUps {
-  const inTask = (request: Request, children: Children, work: () => Promise<void>): Promise<Children> =>
+  const inTask = (request: Request, children: Children, work: (context: object) => Promise<void>): Promise<Children> =>
     runInCanvas(
       request,
       ports.runtime,
       async (context) => {
-        await work();
+        await work(context);
         return context.request.children;
       },
       children,
@@ -75,7 +76,10 @@ export function followUps(ports: FollowUpPorts): FollowUps {
     sendFollowUps: (request, value, children) => {
       const { id, headers, body } = request;
       const finished = { id, rootId: headers.rootId, embed: body.embed };
-      return inTask(request, children, () => sendFollowers(finished, toSend(value), ports.app));
+      return inTask(request, children, (context: HandingOver) => {
+        context[HANDOVER] = request.handover;
+        return sendFollowers(finished, toSend(value), ports.app);
+      });
     },
     count: async (request, state, result, children) => {
       const task = headerTask(request);

@@ -1,4 +1,5 @@
 /** The components that the gates and the stages of the message flow share. Each picks those that it uses. */
+import type { Backend } from '../../backend/backend.ts';
 import type { Channel } from '../../broker/channel.ts';
 import type { PlaceSettings } from '../../broker/places/place.ts';
 import type { Config } from '../../config/config.ts';
@@ -20,6 +21,7 @@ interface Components {
   readonly signal: AbortSignal;
   readonly background: Background;
   readonly broker: PlaceSettings;
+  readonly backend: Backend;
   readonly channel: Channel;
   readonly state: WorkerState;
   readonly types: ReadonlyMap<string, TaskType>;

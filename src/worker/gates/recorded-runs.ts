@@ -1,20 +1,22 @@
 /**
- * Keeps the records of this worker's runs that were acknowledged early (broker/leases/run-records.ts).
+ * Keeps the records of this worker's runs that were acknowledged early (broker/leases/run-records.ts). The ack writes the
+ * record, in the same call.
  *
- *   the run                           gets its record     if another worker has failed it as lost, its outcome
- *   has an errback, chain or chord    with its ack        is dropped, because those have reacted to the failure
- *   has none, but stores STARTED      with its ack        replaces the failure
- *   has none                          after one second    replaces the failure
+ *   the run                          loses its record      if another worker has failed it as lost, its outcome
+ *   has no errback, chain or chord   after its outcome     replaces the failure
+ *   has one                          before its outcome    is dropped, because those have reacted to the failure
  *
- * So a short task without follow-ups costs Redis nothing. The record is deleted before the outcome is stored. In the
- * other order, a worker that dies in between would leave the record of a finished task. If that task stores no result,
- * it would then be failed as lost, and its errbacks would run.
+ * The record of a finished run does no harm if the run has stored its result, which lost-runs.ts then finds. But a result
+ * is stored after the follow-ups are sent, so a run with an errback could get both ends. Its first follow-up therefore
+ * deletes the record as it is queued (broker/routing/handover.ts), and any other outcome waits for the deletion.
  */
 import type { RunRecord } from '../../broker/base/holder.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { OwnedResources } from '../../broker/leases/reconciler.ts';
 import { recordName, RunRecords } from '../../broker/leases/run-records.ts';
-import { UPDATE_RUNS, type RunChange } from '../../broker/leases/scripts.ts';
+import { END_RUNS, REWRITE_RUN } from '../../broker/leases/scripts.ts';
+import type { Handover } from '../../broker/routing/handover.ts';
+import { isFollowed } from '../../canvas/follow-ups/followers.ts';
 import { entryText } from '../../protocol/redelivery.ts';
 import type { Outcome } from '../../tasks/outcome/outcome.ts';
 import { Chunker } from '../../util/async/chunker.ts';
@@ -25,34 +27,38 @@ import type { Request } from '../request/request.ts';
 import type { WorkerFeature } from '../settling/features.ts';
 import type { Uses } from './components.ts';
 
-const RECORD_AFTER_MS = 1000;
-const CHECK_MS = 100;
-/** An outage of the broker keeps a plain task's outcome out of the result backend for at most this long. */
-const MAX_DELETE_WAIT_MS = 2000;
+/** The records of runs that have stored their results are collected for this long, and deleted in one call. */
+const COLLECT_MS = 10;
+/** A stop waits this long for the last deletions, which a Redis that refuses writes would hold up forever. */
+const CLOSE_MS = 2000;
+/** Keeps a call within the limit of Lua's `unpack`. */
+const MAX_NAMES = 2000;
 const TAKEN = 'it was failed, rerun or revoked while this worker counted as dead';
+
+type Ports = Uses<'broker' | 'channel' | 'config' | 'backend' | 'features' | 'state' | 'logger'>;
 
 export class RecordedRuns implements WorkerFeature, OwnedResources {
   /** True if Redis had any worker's records at the last maintenance. An idle worker otherwise asks for none. */
   mayExist = false;
-  readonly #ports: Uses<'broker' | 'channel' | 'state' | 'logger'>;
-  /** One call at a time, so that no write overtakes the deletion of its record. */
-  readonly #changes = new Chunker({
-    maxItems: 500,
-    maxInFlight: 1,
-    maxBytes: 4_194_304,
-    weigh: ({ next }: RunChange) => next?.entry.length ?? 0,
-    run: (changes) => {
-      const { broker, channel } = this.#ports;
-      return channel.holder.retry(UPDATE_RUNS.name, () => UPDATE_RUNS.run(channel.redis, broker.keys, changes));
+  readonly #ports: Ports;
+  /** Each deletion resolves to true if another process has taken the record. */
+  readonly #deletions = new Chunker({
+    maxItems: MAX_NAMES,
+    run: async (records: RunRecord[]) => {
+      const taken = await this.#deleteAll(records);
+      return records.map(({ name }) => taken.includes(name));
     },
   });
+  /** The writes that are under way. A call that is repeated could arrive late, so later changes wait for them. */
+  readonly #writes = new Map<Delivery, Promise<void>>();
+  #collected: RunRecord[] = [];
   /** The ids under which this process has written records. */
   readonly #instances = new Set<string>();
   /** The runs whose record another process has taken. */
   readonly #taken = new WeakSet<Delivery>();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(ports: Uses<'broker' | 'channel' | 'state' | 'logger'>) {
+  constructor(ports: Ports) {
     this.#ports = ports;
     ports.channel.reconciler.add(this);
     // An error can be ignored, because the reconciler does the same and reports it.
@@ -61,23 +67,24 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
 
   /** Acknowledges a message before its run. Resolves to false if it was no longer this worker's. */
   ackEarly(request: Request): Promise<boolean> {
-    this.#timer ??= setTimeout(() => this.#check(), RECORD_AFTER_MS).unref();
-    const { delivery, body, type } = request;
-    // Without a record, a task whose worker dies in its first second would stay STARTED forever.
-    const isPlain = hasNoFailureFollowUps(body.embed) && !type.trackStarted;
-    if (isPlain || this.#ports.channel.isBroadcast(delivery)) return request.ackEarly();
+    const { delivery } = request;
+    if (this.#ports.channel.isBroadcast(delivery)) return request.ackEarly();
     this.#instances.add(delivery.instance);
     return request
       .ackEarly(nameOf(request))
       .then((isOurs) => isOurs && (this.#isCertain(request) || this.#mayStart(request)));
   }
 
-  /** Deletes a run's record, and marks the run as fenced if its outcome must be dropped. */
+  /** Deletes the record of a run with follow-ups, and marks the run as fenced if its outcome must be dropped. */
   beforeOutcome(request: Request, outcome: Outcome): Promise<void> | undefined {
+    if (hasNoFailureFollowUps(request.body.embed)) return undefined;
+    if (!this.#isCertain(request)) return this.#end(request);
     // A cold stop may end the process before this failure is stored. So the record stays until `settled`, and another
     // worker can store the same failure from it.
-    if (outcome.kind === 'lost' && outcome.reason !== undefined && this.#isCertain(request)) return undefined;
-    return this.#end(request);
+    if (outcome.kind === 'lost' && outcome.reason !== undefined) return undefined;
+    if (outcome.kind !== 'success' || !this.#mayHandOver(request)) return this.#end(request);
+    request.handover = this.#handoverOf(request);
+    return undefined;
   }
 
   /** Deletes the record of a run that is about to pass its follow-ups on. Resolves to false if it must not do that. */
@@ -87,20 +94,29 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     return !(request.isReplacing && request.isFenced);
   }
 
-  settled(delivery: Delivery): void {
-    if (delivery.record !== undefined) void this.#delete(delivery);
+  settled(delivery: Delivery, request?: Request): void {
+    if (delivery.record === undefined || request === undefined) return;
+    if (!this.#hasStoredEnd(request) || this.#writes.has(delivery)) return void this.#delete(delivery);
+    this.#collected.push(delivery.record);
+    delivery.record = undefined;
+    this.#timer ??= setTimeout(this.#deleteCollected, COLLECT_MS);
   }
 
   /** The renewals no longer prolong the former id's grace, so its records move before a task can block the event loop. */
   rejoined(): void {
-    clearTimeout(this.#timer);
-    this.#check();
+    const { channel, state } = this.#ports;
+    for (const request of state.active) {
+      const { record } = request.delivery;
+      if (record !== undefined && record.instance !== channel.instance) this.#restore(request);
+    }
   }
 
   async close(): Promise<void> {
     this.destroy();
-    await this.#deleteStale();
-    await this.#changes.idle();
+    await withTimeout(
+      CLOSE_MS,
+      this.#deleteStale().then(() => this.#deletions.idle()),
+    );
   }
 
   destroy(): void {
@@ -112,18 +128,20 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
   }
 
   async recorded(_instance: string, expected: readonly string[]): Promise<string[]> {
+    // A run that was about to begin at a rejoin still has its record under the former id.
+    this.rejoined();
     return this.mayExist || expected.length > 0 ? this.#read() : [];
   }
 
   async onStale(_instance: string, ids: readonly string[]): Promise<void> {
-    await Promise.all(ids.map((id) => this.#changes.add(recordOf(id))));
+    await Promise.all(ids.map((id) => this.#deletions.add(recordOf(id))));
   }
 
   onMissing(_instance: string, ids: readonly string[]): void {
     const missing = new Set(ids);
     for (const request of this.#ports.state.active) {
       const { record } = request.delivery;
-      if (record !== undefined && missing.has(idOf(record)) && this.#needsRecord(request)) void this.#write(request);
+      if (record !== undefined && missing.has(idOf(record))) this.#restore(request);
     }
   }
 
@@ -141,35 +159,40 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
   async #deleteStale(): Promise<void> {
     const recorded = await this.#read();
     const live = new Set(this.inUse());
-    await Promise.all(recorded.filter((id) => !live.has(id)).map((id) => this.#changes.add(recordOf(id))));
+    await Promise.all(recorded.filter((id) => !live.has(id)).map((id) => this.#deletions.add(recordOf(id))));
   }
 
-  /** Records the runs that have lasted long enough, and moves the records of a worker that has joined again to its new id. */
-  #check(): void {
-    const { channel, state } = this.#ports;
-    const runs = [...state.active].filter(({ acksLate }) => !acksLate);
-    const dueAt = (Date.now() - RECORD_AFTER_MS) / 1000;
-    for (const request of runs) {
-      const {
-        delivery: { record },
-        startedAt,
-      } = request;
-      const isDue = record === undefined ? Number(startedAt) <= dueAt : record.instance !== channel.instance;
-      if (isDue && this.#needsRecord(request)) void this.#write(request);
-    }
-    this.#timer = runs.length === 0 ? undefined : setTimeout(() => this.#check(), CHECK_MS).unref();
+  /** Writes a running task's record again. Without a lease, it would be written under an id that counts as dead. */
+  #restore(request: Request): void {
+    if (request.isRunning && this.#ports.channel.membership.hasValidLease && !this.#taken.has(request.delivery))
+      void this.#write(request);
   }
 
-  /** Without a lease, a record would be written under an id that counts as dead. */
-  #needsRecord({ delivery, isRunning, isReplacing }: Request): boolean {
-    const { channel } = this.#ports;
+  /** A job's end has effects before its follow-ups are sent, and a message for another broker cannot reach the record. */
+  #mayHandOver(request: Request): boolean {
+    const { config, features } = this.#ports;
     return (
-      isRunning &&
-      !isReplacing &&
-      channel.membership.hasValidLease &&
-      !this.#taken.has(delivery) &&
-      !channel.isBroadcast(delivery)
+      isFollowed(request.body.embed) &&
+      request.lostReason === null &&
+      features.trackerOf(request) === undefined &&
+      config.brokerWriteUrl === config.brokerReadUrl &&
+      !this.#writes.has(request.delivery)
     );
+  }
+
+  #handoverOf(request: Request): Handover {
+    const end = (): Promise<boolean> => this.#end(request).then(() => !request.isFenced);
+    let ending: Promise<boolean> | undefined;
+    return (queue) => {
+      if (ending !== undefined || queue === undefined) return (ending ??= end());
+      const queuing = queue(request.delivery.record as RunRecord);
+      ending = queuing.then((isQueued) => isQueued || end(), end);
+      return queuing.then(() => ending as Promise<boolean>);
+    };
+  }
+
+  #hasStoredEnd({ end, ignoresResult }: Request): boolean {
+    return end?.kind === 'success' && !ignoresResult && this.#ports.backend.isEnabled;
   }
 
   /** Returns true if no other process can have taken the run's record. */
@@ -190,39 +213,64 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     return false;
   }
 
+  /** Never rejects. The reconciler repairs a change that Redis has refused. */
   #write(request: Request): Promise<void> {
+    const { broker, channel } = this.#ports;
     const { delivery } = request;
-    const { instance } = this.#ports.channel;
-    const former = delivery.record ?? { instance, name: nameOf(request) };
+    const { instance, holder, redis } = channel;
+    const former = delivery.record as RunRecord;
     delivery.record = { instance, name: former.name };
     this.#instances.add(instance);
-    return this.#change(delivery, { ...former, next: { instance, entry: entryText(delivery.raw, delivery.queue) } });
+    const entry = entryText(delivery.raw, delivery.queue);
+    const write = () =>
+      holder.retry(REWRITE_RUN.name, () => REWRITE_RUN.run(redis, broker.keys, former, instance, entry));
+    const writing: Promise<void> = (this.#writes.get(delivery)?.then(write) ?? write())
+      .catch(this.#warn)
+      .then((isTaken) => {
+        if (isTaken === true) this.#taken.add(delivery);
+        if (this.#writes.get(delivery) === writing) this.#writes.delete(delivery);
+      });
+    this.#writes.set(delivery, writing);
+    return writing;
   }
 
   async #end(request: Request): Promise<void> {
     const { delivery, body, name, id, logFields } = request;
-    const deleting = this.#delete(delivery);
-    if (hasNoFailureFollowUps(body.embed)) return withTimeout(MAX_DELETE_WAIT_MS, deleting);
-    await deleting;
-    if (!this.#taken.has(delivery)) return;
+    await this.#delete(delivery);
+    if (!this.#taken.has(delivery) || hasNoFailureFollowUps(body.embed)) return;
     request.isFenced = true;
     this.#ports.logger.error(`Task ${name}[${id}] has ended, but its outcome is dropped: ${TAKEN}`, logFields);
   }
 
-  #delete(delivery: Delivery): Promise<void> {
-    const record = delivery.record as RunRecord;
+  async #delete(delivery: Delivery): Promise<void> {
+    const { record } = delivery;
+    if (record === undefined) return;
     delivery.record = undefined;
-    return this.#change(delivery, record);
+    if (this.#writes.has(delivery)) await this.#writes.get(delivery);
+    if (await this.#deletions.add(record)) this.#taken.add(delivery);
   }
 
-  /** Never rejects. The reconciler repairs a change that Redis has refused. */
-  async #change(delivery: Delivery, change: RunChange): Promise<void> {
-    try {
-      if (await this.#changes.add(change)) this.#taken.add(delivery);
-    } catch (error) {
-      this.#ports.logger.warn(`The record of the run ${change.name} could not be updated`, { error });
-    }
+  readonly #deleteCollected = (): void => {
+    const records = this.#collected;
+    [this.#collected, this.#timer] = [[], undefined];
+    while (records.length > 0) void this.#deleteAll(records.splice(0, MAX_NAMES));
+  };
+
+  /** Resolves to the names of the records that another process has taken. Never rejects. */
+  async #deleteAll(records: readonly RunRecord[]): Promise<string[]> {
+    const { broker, channel } = this.#ports;
+    const calls = Map.groupBy(records, ({ instance }) => instance)
+      .entries()
+      .map(([instance, own]) => {
+        const names = own.map(({ name }) => name);
+        return channel.holder.retry(END_RUNS.name, () => END_RUNS.run(channel.redis, broker.keys, instance, names));
+      });
+    return (await Promise.all(calls).catch(this.#warn))?.flat() ?? [];
   }
+
+  readonly #warn = (error: unknown): undefined => {
+    this.#ports.logger.warn('The records of running tasks could not be updated', { error });
+  };
 }
 
 function nameOf({ id, headers, delivery, startedAt }: Request): string {

@@ -25,3 +25,11 @@ export type DiscardReason = 'revoked' | 'expired' | 'duplicate';
 
 /** The end of a run whose outcome a cancel has overruled. */
 export const CANCELLED = { kind: 'revoked', reason: 'terminated', signum: null } as const;
+
+/** The end of a run whose outcome is dropped, because another worker has its message or has failed it. */
+export const FENCED: Outcome = {
+  kind: 'rejected',
+  reason: 'the worker lost its lease',
+  requeue: true,
+  runtimeSeconds: 0,
+};

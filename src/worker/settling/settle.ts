@@ -132,7 +132,7 @@ export class Settlement {
       } else await this.#endAfterError(request, outcome, error);
     } finally {
       const { end } = request;
-      for (const feature of ports.features.with('settled')) feature.settled?.(request.delivery);
+      for (const feature of ports.features.with('settled')) feature.settled?.(request.delivery, request);
       if (isInstrumented()) await ports.report?.(request, settledOf(request, end, ports.maxCrashes));
       // This is in `finally` so that `taskPostrun` is sent even if storing the outcome threw. Receivers that got
       // `taskPrerun` for this run rely on it to see the run finish.

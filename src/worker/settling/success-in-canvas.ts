@@ -3,6 +3,7 @@ import { isFollowed } from '../../canvas/follow-ups/followers.ts';
 import { BrokerConnectionError } from '../../errors.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
 import type { SuccessOutcome } from '../../tasks/outcome/outcome.ts';
+import { FENCED } from '../request/end.ts';
 import type { Request } from '../request/request.ts';
 import { endHold } from './end-hold.ts';
 import { fail } from './failure.ts';
@@ -12,7 +13,7 @@ import { storeState } from './store.ts';
 
 /**
  * Sends the follow-up tasks first, so that the stored result lists them as children. Returns false if sending failed
- * and the request was failed or requeued instead.
+ * and the request was failed or requeued instead, or if another worker has failed it.
  */
 export async function succeedInCanvas(
   request: Request,
@@ -26,13 +27,21 @@ export async function succeedInCanvas(
       all = await followUps.sendFollowUps(request, value, children);
       request.hasLeftTrace = true;
     } catch (error) {
-      await handleFollowUpError(request, error, ports);
+      if (await mayEnd(request)) await handleFollowUpError(request, error, ports);
       return false;
     }
+    if (!(await mayEnd(request))) return false;
   }
   await storeState(request, { state: 'SUCCESS', result: value, children: all }, ports);
   if (request.body.embed.chord !== null) await followUps.count(request, 'SUCCESS', value, all);
   return true;
+}
+
+/** Deletes the run's record, unless a follow-up has done that. Returns false if its outcome must be dropped. */
+async function mayEnd(request: Request): Promise<boolean> {
+  if ((await request.handover?.()) !== false) return true;
+  request.end = FENCED;
+  return false;
 }
 
 /**

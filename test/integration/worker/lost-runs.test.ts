@@ -1,15 +1,15 @@
 /** Tasks that were acknowledged early by a worker that dies, is cut off, or is stopped cold. */
 import { expect, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
-import { RunRecords } from '../../../src/broker/leases/run-records.ts';
-import { RENEW, UPDATE_RUNS } from '../../../src/broker/leases/scripts.ts';
-import { Celeriac, chain, chord, JobManager, type TaskContext } from '../../../src/index.ts';
+import { RunRecords, type RecordedRun } from '../../../src/broker/leases/run-records.ts';
+import { END_RUNS, RENEW } from '../../../src/broker/leases/scripts.ts';
+import { Celeriac, chain, chord, group, JobManager, type TaskContext } from '../../../src/index.ts';
 import { revokeLost } from '../../../src/operations/rerun/lost-part.ts';
 import { reconnectNow } from '../../../src/redis/connection/open-links.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { snapshot } from '../../support/lost-writes.ts';
-import { calls, Proxy, type Matcher } from '../../support/proxy.ts';
+import { calls, Proxy, pushes, type Matcher } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { setGoneSince } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
@@ -20,7 +20,7 @@ const keys = new BrokerKeys();
 const DIED = 'WorkerLostError: Its worker died while it ran.';
 
 /** Starts a worker behind a proxy, whose tasks wait for `release()`. Those of the other workers end at once. */
-async function shop(settings: Record<string, unknown> = {}) {
+async function shop(settings: Record<string, unknown> = {}, hasUnique = false) {
   const url = server.freshDb();
   const [proxy, redis] = [await Proxy.start(url), testPort(url)];
   const [lines, effects, released] = [[] as string[], [] as string[], Promise.withResolvers<undefined>()];
@@ -38,6 +38,7 @@ async function shop(settings: Record<string, unknown> = {}) {
     app.task('pay-job', { bind: true, job: true, acksLate: false }, pay);
     app.task('pay-and-replace', { bind: true }, async (task) => (await pay(task), task.replace(note('replace'))));
     app.task('note', (text: string) => void effects.push(text));
+    if (hasUnique) app.task('only', { unique: { by: 'text' } }, (text: string) => void effects.push(text));
     return app;
   };
   const client = open(url);
@@ -45,6 +46,7 @@ async function shop(settings: Record<string, unknown> = {}) {
   const first = testWorker(open(proxy.url, released.promise), { nodename: 'first@h', concurrency: 10 });
   const release = (): void => released.resolve(undefined);
   onCleanup(() => {
+    proxy.fail(null);
     proxy.refuse(false);
     reconnectNow();
     release();
@@ -138,25 +140,66 @@ test("ten leases after a worker's death, its tasks fail without a retry, and so 
   await until('the rerun to ship', () => s.effects.includes('ship chained'));
 });
 
-test('a short task without follow-ups gets no record', async () => {
+test('a plain task gets its record with its ack, so it fails however soon its worker dies', async () => {
   const s = await shop();
-  const commands: (readonly string[])[] = [];
-  s.proxy.fail((command) => commands.push(command) < 0);
-  await s.followUps();
-  expect(commands.filter((command) => calls(UPDATE_RUNS)(command) || command.includes('HKEYS'))).toEqual([]);
-  expect(await s.redis.command('KEYS', 'celeriac:runn*')).toEqual([]);
-});
-
-test('a task that stores STARTED gets its record with its ack, so it fails however soon its worker dies', async () => {
-  const s = await shop({ taskTrackStarted: true });
-  s.proxy.fail(calls(UPDATE_RUNS));
-  await s.client.sendTask('pay', { taskId: 'tracked' });
-  await s.running(1);
-  expect(await s.records()).toMatchObject([{ id: 'tracked' }]);
-  s.proxy.fail(null);
+  const isAck: Matcher = (command) => command.some((word) => word.startsWith('["plain","pay"'));
+  await Promise.all([s.proxy.hold('reply', isAck), s.client.sendTask('pay', { taskId: 'plain' })]);
   await s.cutOff();
   await s.endGrace();
-  await expect(s.failure('tracked')).rejects.toThrow(DIED);
+  await expect(s.failure('plain')).rejects.toThrow(DIED);
+});
+
+test('a plain task keeps its record until its result is stored, and is not failed after that', async () => {
+  const s = await shop();
+  s.proxy.fail(calls(END_RUNS));
+  await s.client.sendTask('note', { taskId: 'stored', args: ['pay nothing'] });
+  await until('the result', async () => (await s.state('stored')) === 'SUCCESS');
+  s.release();
+  const storing = s.proxy.hold('command', (command) => command.includes('celery-task-meta-unstored'));
+  await Promise.all([storing, s.client.sendTask('pay', { taskId: 'unstored' })]);
+  expect(await s.records()).toHaveLength(2);
+  await s.cutOff();
+  await s.endGrace();
+  expect([await s.state('stored'), await s.state('unstored')]).toEqual(['SUCCESS', 'FAILURE']);
+  expect(s.lines.filter((line) => line.includes('WorkerLostError') && line.includes('[stored]'))).toEqual([]);
+});
+
+test.each([{}, { taskIgnoreResult: true }])(
+  'finished tasks leave no record, with the settings %j',
+  async (settings) => {
+    const s = await shop(settings);
+    await Promise.all(Array.from({ length: 50 }, () => s.client.sendTask('note', { args: ['pay nothing'] })));
+    await s.running(50);
+    await until('no key', async () => String(await s.redis.command('KEYS', 'celeriac:runn*')) === '');
+  },
+);
+
+test('the next task of a chain is queued by the call that deletes the record, without waiting for another', async () => {
+  const s = await shop();
+  s.proxy.fail(calls(END_RUNS));
+  await s.order('a');
+  await s.running(1);
+  const sent = s.proxy.hold('reply', pushes());
+  s.release();
+  const trap = await sent;
+  expect((await s.records()).filter(({ id }) => id === 'a')).toEqual([]);
+  trap.cut();
+  reconnectNow();
+  await until('the result', async () => (await s.state('a')) === 'SUCCESS');
+  expect(await s.followUps()).toEqual(['ship a']);
+});
+
+test.each(['a group', 'a unique task', 'too late'])('a chain goes on once, or not at all: %s', async (kind) => {
+  const s = await shop({}, kind === 'a unique task');
+  const rest = kind === 'a unique task' ? s.client.signature('only', { args: ['x'] }) : group(s.note('x'), s.note('y'));
+  await chain(s.client.signature('pay').set({ taskId: 'a' }), rest.set({ immutable: true })).applyAsync();
+  await s.running(1);
+  if (kind === 'too late') await new RunRecords(s.redis, keys).take((await s.records())[0] as RecordedRun);
+  s.release();
+  await until('the run to end', () => ![...s.first.state.active].some(({ id }) => id === 'a'));
+  const expected = { 'a group': ['x', 'y'], 'a unique task': ['x'] }[kind];
+  await until('the follow-ups', () => s.effects.length > (expected?.length ?? 0));
+  expect([await s.followUps(), await s.state('a')]).toEqual(expected ? [expected, 'SUCCESS'] : [[], 'PENDING']);
 });
 
 test('a worker that returns too late drops the outcome of a task with follow-ups, and stores that of a plain one', async () => {

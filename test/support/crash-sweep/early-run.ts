@@ -1,6 +1,6 @@
 /**
  * Runs one call that is acknowledged early on a worker that dies at a crash point. The call pays at most once, and then either
- * ships or gets its errback, which mails. It may have neither end only if its worker has died after deleting its record.
+ * ships or gets its errback, which mails. It may have neither end only if its worker has died after a separate deletion of its record.
  */
 import { randomUUID } from 'node:crypto';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
@@ -126,7 +126,7 @@ export class EarlyRun {
     const [pays, ships, mails] = [count('pay'), count('ship'), count('mail')];
     const state = await this.#client.asyncResult(this.#id).state();
     const hasDied = this.#trace.points.at(-1) === point;
-    const mayBeLost = hasDied && this.#trace.points.includes('update-runs #1');
+    const mayBeLost = hasDied && this.#trace.points.includes('end-runs #1');
     // A worker that dies while it fails a lost task may have sent the errback already.
     const maxMails = hasDied && this.#kind.run === 'hangs' ? 2 : 1;
     const rules = {

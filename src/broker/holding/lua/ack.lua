@@ -12,18 +12,22 @@ local unacked_key, index_key, held_key, runners_key, expiry_key, records_key = u
 local count = records_key and (#ARGV - 3) / 2 or #ARGV - 2
 
 return once(function()
-  local fields, ours, lost = { unpack(ARGV, 3, 2 + count) }, {}, {}
+  local fields, ours, lost, recorded, names = { unpack(ARGV, 3, 2 + count) }, {}, {}, {}, {}
   for i, is_owned in ipairs(owns_each(index_key, held_key, fields)) do
     if is_owned then
       ours[#ours + 1] = fields[i]
       local name = ARGV[2 + count + i]
-      local entry = name and name ~= '' and redis.call('HGET', unacked_key, fields[i])
-      if entry then record_run(runners_key, expiry_key, records_key, ARGV[#ARGV], name, entry) end
+      if name and name ~= '' then recorded[#recorded + 1], names[#names + 1] = fields[i], name end
     else
       lost[#lost + 1] = i
       redis.call('ZREM', held_key, fields[i])
     end
   end
+  local records = {}
+  for i, entry in ipairs(#recorded > 0 and redis.call('HMGET', unacked_key, unpack(recorded)) or {}) do
+    if entry then records[#records + 1], records[#records + 2] = names[i], entry end
+  end
   if #ours > 0 then delete_entries(unacked_key, index_key, held_key, unpack(ours)) end
+  record_runs(runners_key, expiry_key, records_key, ARGV[#ARGV], records)
   return lost
 end)

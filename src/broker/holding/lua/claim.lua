@@ -25,7 +25,7 @@ return once(function()
   local hold, write_scores = begin_holds(unacked_key, index_key, held_key)
   allow_when_full(held_key)
 
-  local reply = { 0 }
+  local reply, records = { 0 }, {}
   for i = 1, count do
     local message, queue_json, field, spare = unpack(ARGV, 4 * i, 4 * i + 3)
     local outcome = redis.call('LREM', KEYS[8 + i], -1, message)
@@ -33,11 +33,12 @@ return once(function()
       if redis.call('HEXISTS', unacked_key, field) == 1 then field, outcome = spare, 2 end
       hold(message, field, queue_json)
     elseif outcome == 1 and spare ~= '' then
-      record_run(KEYS[6], KEYS[7], KEYS[8], ARGV[#ARGV], spare, entry_of(message, queue_json))
+      records[#records + 1], records[#records + 2] = spare, entry_of(message, queue_json)
     end
     reply[i + 1] = outcome
   end
   write_scores()
+  record_runs(KEYS[6], KEYS[7], KEYS[8], ARGV[#ARGV], records)
 
   for i = 9 + count, #KEYS do
     local length = redis.pcall('LLEN', KEYS[i])

@@ -14,6 +14,6 @@ return once(function()
   allow_when_full(KEYS[3])
   if name and redis.call('HEXISTS', KEYS[7], taker_field(name)) == 1 then return {} end
   redis.call('RPUSH', KEYS[2], ARGV[3])
-  if name then delete_run(KEYS[4], KEYS[5], KEYS[6], instance, name) end
+  if name then delete_runs(KEYS[4], KEYS[5], KEYS[6], instance, name) end
   return {}
 end)

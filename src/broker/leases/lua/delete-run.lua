@@ -4,5 +4,5 @@
 
 --- @include "broker/lua/run-records.lua"
 
-delete_run(KEYS[1], KEYS[2], KEYS[3], ARGV[1], ARGV[2])
+delete_runs(KEYS[1], KEYS[2], KEYS[3], ARGV[1], ARGV[2])
 return 1
