@@ -7,13 +7,13 @@ import { Celeriac, chain, chord, group, JobManager, type TaskContext } from '../
 import { revokeLost } from '../../../src/operations/rerun/lost-part.ts';
 import { reconnectNow } from '../../../src/redis/connection/open-links.ts';
 import { testPort } from '../../support/channel.ts';
-import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
+import { autoClose, keepForFile, onCleanup, useRedis } from '../../support/fixture.ts';
 import { snapshot } from '../../support/lost-writes.ts';
 import { calls, Proxy, pushes, type Matcher } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { setGoneSince } from '../../support/time-passes.ts';
 import { until } from '../../support/until.ts';
-import { testWorker } from '../../support/worker.ts';
+import { cutOffWorker, testWorker } from '../../support/worker.ts';
 
 const server = useRedis();
 const keys = new BrokerKeys();
@@ -22,7 +22,7 @@ const DIED = 'WorkerLostError: Its worker died while it ran.';
 /** Starts a worker behind a proxy, whose tasks wait for `release()`. Those of the other workers end at once. */
 async function shop(settings: Record<string, unknown> = {}, hasUnique = false) {
   const url = server.freshDb();
-  const [proxy, redis] = [await Proxy.start(url), testPort(url)];
+  const [proxy, redis] = [await keepForFile(() => Proxy.start(url)), testPort(url)];
   const [lines, effects, released] = [[] as string[], [] as string[], Promise.withResolvers<undefined>()];
   const open = (at: string, gate?: Promise<unknown>): Celeriac => {
     const timing = { celeriacLeaseSeconds: 600, celeriacRecoveryInterval: 0.1 };
@@ -43,7 +43,7 @@ async function shop(settings: Record<string, unknown> = {}, hasUnique = false) {
   };
   const client = open(url);
   const note = (text: string) => client.signature('note', { args: [text] }).set({ immutable: true });
-  const first = testWorker(open(proxy.url, released.promise), { nodename: 'first@h', concurrency: 10 });
+  const first = await cutOffWorker(() => open(proxy.url, released.promise), { nodename: 'first@h', concurrency: 10 });
   const release = (): void => released.resolve(undefined);
   onCleanup(() => {
     proxy.fail(null);
