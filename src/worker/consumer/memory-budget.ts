@@ -12,11 +12,12 @@
  * of any size.
  */
 import { totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { Logger } from '../../log.ts';
 import type { TaskBody } from '../../protocol/task-message.ts';
 import type { Background } from '../../util/async/background.ts';
-import { estimateBytes, freeHeapBytes } from '../../util/system/heap.ts';
+import { estimateBytes, freeHeapBytes, heapLimitBytes } from '../../util/system/heap.ts';
 import { memoryLimit } from '../../util/system/memory-limit.ts';
 import type { Request } from '../request/request.ts';
 import type { WorkerFeature } from '../settling/features.ts';
@@ -33,11 +34,13 @@ const SMALL_BYTES = 4096;
 /** Each message shrinks the expected size by this factor, unless it is larger. */
 const DECAY = 0.95;
 
+const memoryBytes = (): number => Math.min(memoryLimit() ?? Infinity, totalmem());
+
 /** Returns the budget in bytes for a worker that has loaded its app. */
 export function budgetBytes(
   pool: string,
   freeHeap = freeHeapBytes(),
-  freeMemory = Math.min(memoryLimit() ?? Infinity, totalmem()) - process.memoryUsage.rss(),
+  freeMemory = memoryBytes() - process.memoryUsage.rss(),
 ): number {
   // A child decodes its own copy of the message, in its own heap.
   const copies = pool === 'prefork' || pool === 'threads' ? 2 : 1;
@@ -60,6 +63,7 @@ type ReadBody = () => TaskBody | Promise<TaskBody>;
 
 export class MemoryBudget implements WorkerFeature {
   readonly #options: MemoryBudgetOptions;
+  #limits: { readonly heap: number; readonly memory: number } | undefined;
   #heldBytes = 0;
   /** The size that the next messages are expected to have. */
   #expectedBytes = 0;
@@ -85,6 +89,12 @@ export class MemoryBudget implements WorkerFeature {
 
   get isHalfFull(): boolean {
     return this.#heldBytes >= this.#options.maxBytes / 2;
+  }
+
+  /** True if more than half of the budget, the heap and the memory is free. The last two include what handlers hold. */
+  get isAmple(): boolean {
+    const { heap, memory } = (this.#limits ??= { heap: heapLimitBytes(), memory: memoryBytes() });
+    return !this.isHalfFull && getHeapStatistics().used_heap_size < heap / 2 && process.memoryUsage.rss() < memory / 2;
   }
 
   /**

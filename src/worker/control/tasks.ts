@@ -135,7 +135,7 @@ function describe(type: TaskType, items: readonly string[], ports: TaskCommandPo
 }
 
 function obstacleFor({ definition: { name } }: TaskType, { state, pool, rateLimits }: TaskCommandPorts): Obstacle {
-  const isFull = state.active.size >= pool.capacity;
+  const isFull = state.active.size - state.lenders.size >= pool.capacity;
   // With a free slot, a high rate has a token for an instant many times a second, and still sets the pace.
   if (isFull ? rateLimits.msUntilToken(name) > 0 : rateLimits.has(name)) return 'token';
   return isFull ? 'slot' : 'none';

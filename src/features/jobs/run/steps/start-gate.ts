@@ -1,4 +1,4 @@
-/** Each step and item passes this gate before its work begins. A cold shutdown closes it, and a test can pause the job there. */
+/** Each step and item passes this gate before its work begins. It needs a slot, a cold shutdown closes it, and a test can pause the job there. */
 import { once } from 'node:events';
 import { partsOf, type TaskContext, type TaskRuntime } from '../../../../tasks/context/context.ts';
 import { isInHook } from '../../../../tasks/context/write-guard.ts';
@@ -10,6 +10,7 @@ export class StartGate implements Shutdown {
   readonly loops = new Set<ShutdownSaves>();
   readonly #task: TaskContext;
   readonly #runtime: TaskRuntime;
+  readonly #run: unknown;
   readonly #waits: OpenWaits;
   readonly #pausePoint: () => Promise<void>;
   /** Set once the gate is closed. It resolves when the run is aborted. */
@@ -17,7 +18,7 @@ export class StartGate implements Shutdown {
 
   constructor(task: TaskContext, waits: OpenWaits, pausePoint: () => Promise<void>) {
     this.#task = task;
-    this.#runtime = partsOf(task).runtime;
+    ({ runtime: this.#runtime, run: this.#run } = partsOf(task));
     this.#waits = waits;
     this.#pausePoint = pausePoint;
   }
@@ -36,7 +37,8 @@ export class StartGate implements Shutdown {
    */
   pass(point: string, activity: Activity): Promise<void> | undefined {
     if (this.isCold && !isInHook(this.#task)) return this.#hold(activity);
-    return this.#runtime.pausesAt?.(point) === true ? this.#pausePoint() : undefined;
+    if (this.#runtime.pausesAt?.(point) === true) return this.#pausePoint();
+    return this.#runtime.reclaimSlot?.(this.#run, 'step')?.then(() => this.pass(point, activity));
   }
 
   /** Saves the finished items of the running loops. Never rejects. */

@@ -67,7 +67,7 @@ export class Steps {
   constructor(ports: StepPorts) {
     const { task, journal, onLate } = (this.#ports = ports);
     const onCut = (suspension: unknown): void => this.#root.interrupt(suspension);
-    const waits = (this.#waits = new OpenWaits({ task, idleMs: () => journal.idleMs, onCut, onLate }));
+    const waits = (this.#waits = new OpenWaits({ task, journal, onCut, onLate }));
     this.#values = storedValuesOf(task);
     this.#runner = new StepRunner(ports, waits, this.#values);
     this.#items = new ItemSteps(journal, (name) => this.#starts.has(name));
@@ -101,6 +101,11 @@ export class Steps {
   /** True if the caller is inside a step or an item. */
   get isNested(): boolean {
     return this.#root.caller.block !== this.#root;
+  }
+
+  /** True while no step, list or cursor is running, and undefined before the first. */
+  get isBetween(): boolean | undefined {
+    return this.#isUsed ? !this.#root.activity.hasChildren : undefined;
   }
 
   /** Records a pause, snooze or retry in the caller's block. */

@@ -26,8 +26,6 @@ import type { OpenWaits, Wait } from './open-waits.ts';
 import { attemptOf, isOfAttempt, type Replay } from '../outcomes/step-failures.ts';
 import { isWholeCopy } from '../outcomes/stored-error.ts';
 
-/** How long after its send a child may take before the parent gives up a slot that no other task needs. */
-const MAX_HOLD_MS = 1000;
 /** A child that another app sends may store its result elsewhere, so it is polled, after a quarter of the time waited so far. */
 const POLL_MS = { min: 500, max: 30_000 };
 const MAX_READ_IDS = 500;
@@ -196,13 +194,13 @@ export class ChildCalls {
     const limits = this.#limitsOf(step, call, untilMs);
     if (Date.now() >= (limits.untilMs ?? Infinity)) return undefined;
     const backend = await this.#backendOf(step);
-    const holdUntilMs = call.dueMs <= Date.now() ? call.dueMs + MAX_HOLD_MS : 0;
+    const sentAtMs = call.dueMs <= Date.now() ? call.dueMs : 0;
     const watch = (onEnd: () => void): (() => void) =>
       backend.watch([call.id], (ready) => {
         meta = ready;
         onEnd();
       });
-    await this.#waits.wait(activity, { holdUntilMs, watch, ...wait, ...limits });
+    await this.#waits.wait(activity, { sentAtMs, watch, ...wait, ...limits });
     if (meta === undefined || !READY_STATES.has(meta.status)) meta = await this.#read(step, call.id);
     return READY_STATES.has(meta.status) ? meta : undefined;
   }

@@ -1,17 +1,20 @@
 /**
  * The waits of one run. Each is watched in memory while the run has other work. When only waits are left, the run is
- * suspended: its handler is cut off (tasks/context/cut.ts), and its outcome lists the waits.
+ * suspended: its handler is cut off (tasks/context/cut.ts), and its outcome lists the waits. A run that waits for new
+ * children first stays in memory for a while, and lends its slot if it may (worker/consumer/lending.ts).
  */
-import { MAX_LISTED_WAITS, type WaitingStep, type Waits } from '../../../../protocol/waits.ts';
+import { HOLD_MS, IDLE_MS, MAX_LISTED_WAITS, type WaitingStep, type Waits } from '../../../../protocol/waits.ts';
 import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import { canCut, cut, cutReason, never } from '../../../../tasks/context/cut.ts';
 import { isInHook } from '../../../../tasks/context/write-guard.ts';
 import { suspensionFor, type Suspension } from '../../../../tasks/outcome/predicates.ts';
 import { setTimeout } from '../../../../util/async/timers.ts';
+import { endOfTurn } from '../../../../util/async/turns.ts';
+import type { Journal } from '../journal/journal.ts';
 import { Activity } from '../tree/activity.ts';
 
-/** How long all activities must have been waits. It lets short plain code between two steps reach the second. */
-const IDLE_MS = 100;
+/** How often a run without a slot asks whether it may stay in memory. */
+const LENT_CHECK_MS = 300;
 /** How long a step or item may work beside the losers of its race. A test should not wait that long for its suspension. */
 const RACE_GRACE_MS = { worker: 10_000, test: 1000 };
 
@@ -22,8 +25,8 @@ export interface Wait {
   readonly isRetry?: true;
   /** The end of the sleep, or the timeout, in Unix milliseconds. */
   readonly untilMs: number | null;
-  /** While the worker has room, the run is not suspended before this time, because a new call may answer at once. */
-  readonly holdUntilMs?: number;
+  /** When a call was sent, or 0 if it is not due yet. A new call may answer at once, and so delays the suspension. */
+  readonly sentAtMs?: number;
   /** The run starts again by this time, because the worker cannot tell when the wait has ended. */
   readonly pollAtMs?: number;
   /** From when on, and in which queue, the worker checks that a call still exists. */
@@ -34,8 +37,7 @@ export interface Wait {
 
 export interface OpenWaitsPorts {
   readonly task: TaskContext;
-  /** Returns the idle time that an earlier run has asked for, or 0. */
-  readonly idleMs: () => number;
+  readonly journal: Pick<Journal, 'idleMs' | 'mayBePaused' | 'readPauseSigns'>;
   /** Called before the handler is cut off. */
   readonly onCut: (suspension: Suspension) => void;
   /** Called at most once, if the handler goes on after it was cut off. Its argument is the idle time that would have sufficed. */
@@ -61,6 +63,8 @@ export class OpenWaits {
   #timer: NodeJS.Timeout | undefined;
   #listensToAbort = false;
   #maySuspend = true;
+  #isOfferDue = false;
+  #pauseReadAt = 0;
 
   constructor(ports: OpenWaitsPorts) {
     this.#ports = ports;
@@ -75,12 +79,17 @@ export class OpenWaits {
   /** Resolves when the wait has ended or reached its time, and rejects if the run is aborted. At a suspension, it stays pending. */
   async wait(activity: Activity, wait: Wait): Promise<void> {
     const { signal } = this.#ports.task;
+    const { runtime, run } = partsOf(this.#ports.task);
     signal.throwIfAborted();
     if (!this.#listensToAbort) signal.addEventListener('abort', () => this.#rejectAll(signal.reason), { once: true });
     this.#listensToAbort = true;
     this.#maySuspend &&= !this.staysInMemory;
     await new Promise<void>((resolve, reject) => {
       const end = (): void => {
+        if (!this.#open.has(open)) return;
+        // The wait stays open without a slot, so that the run is suspended if it gets none.
+        const reclaiming = runtime.reclaimSlot?.(run, 'end of wait');
+        if (reclaiming !== undefined) return void reclaiming.then(end);
         stop();
         activity.isBlocked = false;
         resolve();
@@ -134,7 +143,7 @@ export class OpenWaits {
   }
 
   get #idleMs(): number {
-    return Math.max(IDLE_MS, this.#ports.idleMs());
+    return Math.max(IDLE_MS, this.#ports.journal.idleMs);
   }
 
   /** A `Promise.all` gets this time too, and must not reach a time limit in it. */
@@ -150,6 +159,37 @@ export class OpenWaits {
     if (!this.#maySuspend || (this.#open.size === 0 && this.#frozen === undefined)) return;
     this.#changedAt = performance.now();
     this.#timer ??= setTimeout(() => this.#check(), this.#idleMs);
+    // An earlier run that has asked for a longer idle time has found code beside its waits.
+    if (this.#isOfferDue || this.#ports.journal.idleMs > 0) return;
+    this.#isOfferDue = true;
+    void endOfTurn().then(() => {
+      this.#isOfferDue = false;
+      if (this.#maySuspend && this.root.isWaiting) this.#lendSlot();
+    });
+  }
+
+  /** Returns true if the run, which has only waits left, stays in memory without a slot. */
+  #lendSlot(): boolean {
+    const { task, journal } = this.#ports;
+    const { runtime, run, task: definition } = partsOf(task);
+    // A suspension closes resources and middleware. They may hold a connection or a lock that the next tasks need.
+    const layers = definition.options.middleware ?? definition.appMiddleware?.[0];
+    if (runtime.sharesEventLoop !== true || (task.resources ?? layers) !== undefined || journal.mayBePaused)
+      return false;
+    const isForCalls = this.#open.values().every(({ wait }) => wait.kind === 'call');
+    return isForCalls && runtime.lendSlot?.(run, Date.now() - this.#sentAtMs) === true;
+  }
+
+  /** When the latest of the open calls was sent, or 0. */
+  get #sentAtMs(): number {
+    return this.#open.values().reduce((latest, { wait }) => Math.max(latest, wait.sentAtMs ?? 0), 0);
+  }
+
+  /** Nothing tells a run of a pause, so one that stays in memory looks every second. */
+  #lookForPause(): void {
+    if (performance.now() - Math.max(this.#changedAt, this.#pauseReadAt) < HOLD_MS) return;
+    this.#pauseReadAt = performance.now();
+    void this.#ports.journal.readPauseSigns();
   }
 
   /** @param hasRoom - undefined until the worker has been asked, which is done only if the answer matters */
@@ -158,8 +198,13 @@ export class OpenWaits {
     let restMs = this.#changedAt + this.#idleMs - performance.now();
     if (restMs <= 0 && this.root.mayBeWorking) restMs = this.#changedAt + this.#graceMs - performance.now();
     const isIdle = restMs <= 0 && this.root.isWaiting;
+    if (isIdle && this.#lendSlot()) {
+      this.#timer = setTimeout(() => this.#check(), LENT_CHECK_MS);
+      this.#lookForPause();
+      return;
+    }
     if (isIdle && hasRoom !== false) {
-      for (const { wait } of this.#open) restMs = Math.max(restMs, (wait.holdUntilMs ?? 0) - Date.now());
+      restMs = this.#sentAtMs + HOLD_MS - Date.now();
       if (restMs > 0 && hasRoom === undefined) return void this.#hasRoom().then((answer) => this.#check(answer));
     }
     this.#timer = restMs > 0 ? setTimeout(() => this.#check(), Math.min(restMs, this.#idleMs)) : undefined;
