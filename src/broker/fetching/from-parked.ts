@@ -60,7 +60,9 @@ export class FromParked {
     // the reply may not include the new message, it would start late.
     this.#pollAt = Infinity;
     const numbered = numbering?.requestFor(unacked.instance) ?? '';
-    const takeDue = () => TAKE_DUE.run(redis, keys, unacked.instance, queues, count, MAX_CHUNK_BYTES, numbered);
+    const { digests, restore } = unacked.bodies.offer();
+    const takeDue = () =>
+      TAKE_DUE.run(redis, keys, unacked.instance, queues, count, MAX_CHUNK_BYTES, numbered, digests);
     const isSentAlone = this.isQuiet && this.#intake.inFlight.isEmpty && this.#round % QUIET_POLLS_PER_READ !== 0;
     const { taken, secondsToNext } = await (isSentAlone ? takeDue() : this.#intake.taking(takeDue));
     if (isSentAlone && taken.length > 0) await this.#intake.readRevokes();
@@ -70,7 +72,7 @@ export class FromParked {
     const chunk = taken.map(({ queue, field, entry }) => ({
       field,
       queue: queues[queue] as string,
-      message: unwrapEntry(entry).raw,
+      message: unwrapEntry(restore(entry)).raw,
     }));
     await this.#intake.accept(unacked, chunk, 'due');
     return chunk.length;

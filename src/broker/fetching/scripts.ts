@@ -130,9 +130,10 @@ export const TAKE_DUE = defineScript({
     maxCount: number,
     maxBytes: number,
     numbering: string,
+    keptBodies: string,
   ) => ({
     keys: [...holdKeys(keys, instance), keys.member(instance), ...queues.map((queue) => keys.parked(queue))],
-    args: [maxCount, maxBytes, numbering, ...queues.map((queue) => JSON.stringify(queue))],
+    args: [maxCount, maxBytes, numbering, keptBodies, ...queues.map((queue) => JSON.stringify(queue))],
   }),
   reply: reply.record({
     taken: reply.rows({ queue: index, field: reply.text, entry: reply.text }),

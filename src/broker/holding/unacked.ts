@@ -6,6 +6,7 @@
 import type { Logger } from '../../log.ts';
 import { markReturned, type Crashes } from '../../protocol/crashes.ts';
 import { markRedelivered } from '../../protocol/redelivery.ts';
+import { entryText } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { TypedScript } from '../../redis/scripting/script.ts';
 import { Chunker } from '../../util/async/chunker.ts';
@@ -13,6 +14,7 @@ import type { FailedMessage, Holder, RunRecord, Suspension } from '../base/holde
 import type { BrokerKeys } from '../base/keys.ts';
 import type { CallId } from '../base/once.ts';
 import { IdempotentCalls } from './idempotent-calls.ts';
+import { ParkedBodies } from './parked-bodies.ts';
 import { toFirstList, unmarked, type EntryReader, type Rewrite } from './entries.ts';
 import {
   ACK,
@@ -63,13 +65,14 @@ const MAX_CHUNK_CHARACTERS = 4_194_304;
 export class Unacked implements Holder {
   readonly instance: string;
   readonly #options: UnackedOptions;
+  readonly bodies = new ParkedBodies();
   readonly #calls: IdempotentCalls;
   readonly #acks = new Chunker({ maxItems: MAX_CHUNK, run: (fields: string[]) => this.#ackAll(fields) });
   readonly #parkings = new Chunker({ maxItems: MAX_CHUNK, run: (parkings: ParkRequest[]) => this.#parkAll(parkings) });
   readonly #suspensions = new Chunker({
     maxItems: MAX_CHUNK,
     maxBytes: MAX_CHUNK_CHARACTERS,
-    weigh: ({ message }: SuspendRequest) => message.length,
+    weigh: ({ size }: SuspendRequest & { readonly size: number }) => size,
     run: (suspensions) => this.#suspendAll(suspensions),
   });
   /** The names of the run records that the waiting acks write, by field. */
@@ -123,12 +126,20 @@ export class Unacked implements Holder {
     this.#parking += 1;
     try {
       return await (suspension
-        ? this.#suspensions.add({ field, queue, etaSeconds, ...suspension })
+        ? this.#suspend({ field, queue, etaSeconds }, suspension)
         : this.#parkings.add({ field, queue, etaSeconds }));
     } finally {
       this.#parking -= 1;
       this.#options.onParked();
     }
+  }
+
+  #suspend(parking: ParkRequest, { message, isAcknowledged, ...rest }: Suspension): Promise<boolean> {
+    const whole = entryText(message, parking.queue);
+    const headers = this.bodies.keep(whole);
+    const form = isAcknowledged === true ? 'new' : headers === undefined ? 'whole' : 'headers';
+    const entry = form === 'headers' ? (headers as string) : whole;
+    return this.#suspensions.add({ ...parking, ...rest, entry, form, size: whole.length });
   }
 
   async #parkAll(parkings: ParkRequest[]): Promise<boolean[]> {
@@ -138,8 +149,8 @@ export class Unacked implements Holder {
 
   async #suspendAll(suspensions: SuspendRequest[]): Promise<boolean[]> {
     const refused = new Set(await this.#calls.run(SUSPEND, this.instance, suspensions));
-    return suspensions.map(({ field, isAcknowledged }, i) => {
-      if (isAcknowledged !== true) this.#options.onEnded(field, !refused.has(i));
+    return suspensions.map(({ field, form }, i) => {
+      if (form !== 'new') this.#options.onEnded(field, !refused.has(i));
       return !refused.has(i);
     });
   }

@@ -7,6 +7,7 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { SkippedTasks } from '../../../src/broker/fetching/skipped-tasks.ts';
 import { ThrottledTasks } from '../../../src/broker/fetching/throttled-tasks.ts';
 import { Sources } from '../../../src/broker/base/sources.ts';
+import { ParkedBodies } from '../../../src/broker/holding/parked-bodies.ts';
 import type { Unacked } from '../../../src/broker/holding/unacked.ts';
 import type { WaitListSource } from '../../../src/broker/base/waiting.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
@@ -92,7 +93,7 @@ export class FetcherRig {
         leaseSeconds: 20,
         maxMessageBytes: 1000,
       },
-      { instance: 'i', claim, reveal: () => Promise.resolve() } as unknown as Unacked,
+      { instance: 'i', bodies: new ParkedBodies(), claim, reveal: () => Promise.resolve() } as unknown as Unacked,
     );
     this.fetcher.start();
   }

@@ -4,7 +4,7 @@
 --
 -- KEYS  1 unacked, 2 unacked_index, 3 held, 4 member, 5... parked sets
 -- ARGV  1 maximum number of messages, 2 byte count at which taking stops, 3 messages that need a position (JSON or ''),
---       4... the queue name of each parked set, as JSON
+--       4 the digests of the entries whose bodies the caller has, 5... the queue name of each parked set, as JSON
 -- Returns { { position of the parked set, field, entry, ... }, seconds until the next message is due, or nil }.
 
 --- @include "redis/lua/full-memory.lua"
@@ -12,6 +12,7 @@
 --- @include "broker/lua/membership.lua"
 --- @include "broker/lua/scores.lua"
 --- @include "broker/fetching/lua/numbering.lua"
+--- @include "broker/places/lua/message-body.lua"
 
 local unacked_key, index_key, held_key, member_key = unpack(KEYS, 1, 4)
 local count_left, bytes_left = tonumber(ARGV[1]), tonumber(ARGV[2])
@@ -33,6 +34,12 @@ local function number_entry(field, entry, queue)
   return '[' .. message
 end
 
+-- Returns the digest that replaces the entry's body in the reply, or nil (holding/parked-bodies.ts).
+local function digest_if_kept(entry)
+  local digest = ARGV[4] ~= '' and find_body(entry) > 0 and redis.sha1hex(without_body(entry))
+  return digest and string.find(ARGV[4], digest, 1, true) and digest
+end
+
 local taken, soonest = {}, math.huge
 for position = 1, #KEYS - 4 do
   local parked_key = KEYS[4 + position]
@@ -44,10 +51,11 @@ for position = 1, #KEYS - 4 do
       local field = due[i]
       local entry = is_current(index_key, field, due[i + 1]) and redis.call('HGET', unacked_key, field)
       if entry then
-        if numbering then entry = number_entry(field, entry, numbering.queues[ARGV[3 + position]]) end
+        local digest = digest_if_kept(entry)
+        if numbering then entry = number_entry(field, entry, numbering.queues[ARGV[4 + position]]) end
         set_owner(index_key, held_key, field, next_score())
         local n = #taken
-        taken[n + 1], taken[n + 2], taken[n + 3] = position, field, entry
+        taken[n + 1], taken[n + 2], taken[n + 3] = position, field, digest and with_body(entry, digest) or entry
         count_left, bytes_left = count_left - 1, bytes_left - #entry
       end
       redis.call('ZREM', parked_key, field)

@@ -12,7 +12,7 @@ import {
   signals,
   TaskHandler,
   TimeoutError,
-  type JobManager,
+  JobManager,
   type TaskContext,
 } from '../../../../src/index.ts';
 import { SUSPEND } from '../../../../src/broker/holding/scripts.ts';
@@ -85,6 +85,41 @@ describe('a suspended job', () => {
     expect(await resultOf(id)).toEqual({ by: 'ann' });
     expect(seen).toEqual(['run', 'run', 'finally']);
     expect(api.lines.filter((line) => /retry|^WARNING Task/u.test(line))).toEqual([]);
+  });
+
+  test.each([
+    ['', {}],
+    [' that has a position', { unique: { by: [] } }],
+  ])('does not move the body of a large message%s at a wake, and another worker gets all of it', async (_, options) => {
+    const text = 'é'.repeat(100_000);
+    const runs: boolean[] = [];
+    const define = () =>
+      app.task('job', { ...JOB, ...options }, async (task, given: string) => {
+        runs.push(given === text);
+        for (const name of ['first', 'second']) await task.waitFor(name);
+      });
+    const traffic = async (): Promise<number> =>
+      String(await app.broker.command('INFO', 'stats'))
+        .matchAll(/total_net_(?:in|out)put_bytes:(\d+)/gu)
+        .reduce((sum, [, bytes]) => sum + Number(bytes), 0);
+    const job = define();
+    const worker = testWorker(app);
+    await worker.start();
+    const { id } = await job.delay(text);
+    await parked();
+    const before = await traffic();
+    await manager.sendToJob(id, 'first', true);
+    await until('the second wait', () => app.broker.command('EXISTS', 'celeriac:jobs:step:second'));
+    await parked();
+    expect((await traffic()) - before).toBeLessThan(text.length);
+
+    await worker.stop();
+    app = autoClose(new Celeriac('other', { brokerUrl: url, resultBackend: url }));
+    define();
+    await work();
+    await autoClose(new JobManager(app)).sendToJob(id, 'second', true);
+    await resultOf(id);
+    expect(runs).toEqual([true, true, true]);
   });
 
   test('sleeps and goes on, although it was acknowledged early', async () => {

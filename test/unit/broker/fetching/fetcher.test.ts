@@ -4,6 +4,7 @@
  */
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { NO_MEMBER } from '../../../../src/broker/fetching/scripts.ts';
+import { ParkedBodies } from '../../../../src/broker/holding/parked-bodies.ts';
 import type { Unacked } from '../../../../src/broker/holding/unacked.ts';
 import { RedisReplyError } from '../../../../src/errors.ts';
 import { envelope } from '../../../support/channel.ts';
@@ -178,7 +179,11 @@ test('a blocking pop times out after about five seconds when idle, and about one
 test('a refusal that arrives after a rejoin is reported for the former id, not for the new one', async () => {
   (await rig.next('take-due')).answer(NOTHING_DUE);
   const take = await rig.next('take');
-  rig.fetcher.rejoined({ instance: 'new', reveal: () => Promise.resolve() } as unknown as Unacked);
+  rig.fetcher.rejoined({
+    instance: 'new',
+    bodies: new ParkedBodies(),
+    reveal: () => Promise.resolve(),
+  } as unknown as Unacked);
   take.refuse(new RedisReplyError(NO_MEMBER, 'not registered'));
   await new Promise((resolve) => setImmediate(resolve));
   expect(rig.lostInstances).toEqual(['i']);
