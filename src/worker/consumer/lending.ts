@@ -42,7 +42,7 @@ export class Lending {
   readonly #ports: LendingPorts;
   readonly #lenders: Set<Request>;
   readonly #reclaims = new Map<Request, PromiseWithResolvers<void> & { readonly since: number }>();
-  /** The tasks with code beside their waits, and when that last had to wait for a slot. Their further runs do not lend. */
+  /** The tasks with code beside their waits, and when that last needed a slot. */
   readonly #sideCode = new Map<TaskType, number>();
   /** Set for `IDLE_MS` after a run has lent its slot. */
   #latest: { readonly type: TaskType; readonly timer: NodeJS.Timeout } | undefined;
@@ -67,7 +67,9 @@ export class Lending {
         isRecent(this.#sideCode.get(type)) || (isBrief && isRecent(this.#reclaims.get(request)?.since ?? Infinity))
       );
     }
-    if (!isBrief || this.#sideCode.has(type) || this.#lenders.size >= MAX_LENDERS || !hasMemory()) return false;
+    // Such a run lends only in place of its suspension. Otherwise a whole backlog would enter that queue.
+    if (this.#sideCode.has(type) && waitedMs < IDLE_MS) return false;
+    if (!isBrief || this.#lenders.size >= MAX_LENDERS || !hasMemory()) return false;
     this.#lenders.add(request);
     clearTimeout(this.#latest?.timer);
     const timer = setTimeout(() => {
@@ -81,9 +83,13 @@ export class Lending {
 
   /** Returns undefined if the run has a slot now. */
   reclaim(request: Request, before: 'end of wait' | 'step'): Promise<void> | undefined {
-    if (this.#lenders.has(request) && this.#ports.hasFreeSlot()) this.takeBack(request);
     if (!this.#lenders.has(request)) return undefined;
     const since = performance.now();
+    if (before === 'step') this.#sideCode.set(request.type, since);
+    if (this.#ports.hasFreeSlot()) {
+      this.takeBack(request);
+      return undefined;
+    }
     const { promise } = this.#reclaims.getOrInsertComputed(request, () => ({ ...Promise.withResolvers(), since }));
     if (before === 'step') this.#displace(request, since);
     return promise;

@@ -19,9 +19,8 @@ function shop() {
   return { url, app: autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url })) };
 }
 
-/** Stops a clock until the test ends. `Date` bounds the wait for a child, and `performance` the wait for a slot. */
-function stopClock(clock: { now(): number }) {
-  const spy = jest.spyOn(clock, 'now').mockReturnValue(clock.now());
+function stopClock() {
+  const spy = jest.spyOn(Date, 'now').mockReturnValue(Date.now());
   onCleanup(() => spy.mockRestore());
   return spy;
 }
@@ -51,7 +50,7 @@ describe('in pool async, a parent', () => {
       return task.call('child', child.s());
     });
     await testWorker(app, options).start();
-    const clock = stopClock(Date);
+    const clock = stopClock();
     return { seen, clock, result: await parent.delay() };
   }
 
@@ -104,8 +103,6 @@ describe('in pool async, a parent', () => {
         await task.step('last', work);
       });
       await testWorker(app, { concurrency: 2 }).start();
-      stopClock(Date);
-      stopClock(performance);
       const results = await Promise.all(Array.from({ length: 8 }, () => parent.delay()));
       await Promise.all(results.map((result) => result.get({ timeout: 60 })));
       expect(most).toBeLessThanOrEqual(2);
@@ -135,7 +132,7 @@ describe('a parent that has lent its slot', () => {
     const worker = testWorker(app, { concurrency: 1 });
     onCleanup(release);
     await worker.start();
-    const clock = stopClock(Date);
+    const clock = stopClock();
     const result = await parent.delay();
     await borrower.delay();
     await until('the start of the next task', () => seen.includes('borrower'));

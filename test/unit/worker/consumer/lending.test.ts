@@ -76,7 +76,7 @@ test("the next task does not start in the lender's async context", () => {
   expect(seen).toEqual([undefined]);
 });
 
-test('a step beside a wait starts after 5 seconds without a slot, and further runs of its task do not lend', async () => {
+test('a step beside a wait starts after 5 seconds without a slot, and its task no longer lends at once', async () => {
   const { state, lending, start } = rig();
   const request = start();
   lending.lend(request, 0);
@@ -86,5 +86,5 @@ test('a step beside a wait starts after 5 seconds without a slot, and further ru
   expect(state.lenders.has(request)).toBe(true);
   jest.advanceTimersByTime(100);
   await reclaiming;
-  expect(lending.lend(request, 0)).toBe(false);
+  expect([0, 100].map((waitedMs) => lending.lend(request, waitedMs))).toEqual([false, true]);
 });
