@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import type { MemoryKeyValue } from '../backend/key-value.ts';
 import { ANY_CALL } from '../backend/progress.ts';
 import { IllegalStateError } from '../errors.ts';
+import { CALL_POINT } from '../features/jobs/run/steps/step-runner.ts';
 import { checkpointOfRun } from '../features/jobs/store/format/checkpoint-format.ts';
 import { STANDARD_KEYS as keys } from '../features/jobs/store/format/keys.ts';
 import { Progress } from '../features/jobs/store/journal/call-progress.ts';
@@ -69,6 +70,9 @@ export class Interruptions {
       throw new IllegalStateError(
         `runTask: "${name}" has not ended after ${this.count} interruptions, the last at ${this.#pausedAt}. Use less data, and check that its steps and items have the same names and ids in each run`,
       );
+    // Lets the clock move on, so that a `new Date()` among the call's arguments differs. A timer may be a fake.
+    if (this.#pausedAt?.startsWith(CALL_POINT) === true)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2);
     const id = randomUUID();
     const { checkpoint, fields } = await this.#progressOf(paused.id).readAll();
     if (checkpoint !== null) await this.#progressOf(id).write(checkpoint, { fields: Object.entries(fields) });

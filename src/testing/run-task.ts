@@ -61,6 +61,7 @@ export interface RunTaskOptions<Args extends readonly unknown[] = readonly unkno
   /**
    * Pauses the job before every step and item, and at its own pause points, and resumes it until it ends. Check its output
    * afterwards: work that was not durable when its step or item returned is missing. The record then covers all runs.
+   * The job fails if it depends on an error class that is not registered, or if the arguments of a call differ between runs.
    * @defaultValue false
    */
   readonly interrupt?: boolean;
@@ -177,6 +178,8 @@ export async function runTask<Args extends readonly unknown[], Result>(
     // The arguments are decoded anew, because the handler may have changed them.
     request = await interruptions.resume(definition, { ...request, ...argumentsOf(task, call, () => undefined) });
     context = new TaskContext(definition, { ...request }, runtime, controller);
+    // A supplied error keeps its class, because the handler may not have seen it yet.
+    storedValuesOf(context).encode(options.steps, () => undefined);
     outcome = await runOnce();
   }
   outcome = storableOrFailed(outcome, context);

@@ -45,6 +45,8 @@ export class RunCheckpoint extends Checkpoint {
   readonly firstList: LoopStore;
   /** True from `clear()` until the next save. */
   isCleared = false;
+  /** True once `load()` has returned data. */
+  hasLoadedData = false;
   readonly #task: TaskContext;
   readonly #ports: RunCheckpointPorts;
   readonly #given: () => unknown;
@@ -92,7 +94,9 @@ export class RunCheckpoint extends Checkpoint {
 
   override async load<Data = unknown>(): Promise<Data | null> {
     this.#hasLoaded = true;
-    return (await this.#read()).data as Data | null;
+    const { data } = await this.#read();
+    this.hasLoadedData ||= data !== null;
+    return data as Data | null;
   }
 
   override save(data: unknown): Promise<void> {

@@ -8,7 +8,7 @@ import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { withoutAutoretry } from '../../../../tasks/retry.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
 import { warnOfLosses } from '../lists/result-data.ts';
-import type { StoredValues } from '../lists/stored-values.ts';
+import type { OnUnknownClass, StoredValues } from '../lists/stored-values.ts';
 import type { Journal } from '../journal/journal.ts';
 import { isOfAttempt } from './step-failures.ts';
 import { encodeResult, saveMarks } from './step-result.ts';
@@ -37,8 +37,10 @@ export class FunctionResults {
     this.#journal.saveNote('unstored', name, undefined).catch(() => undefined);
   }
 
-  decode(name: string, text: string): unknown {
-    return text === '' ? undefined : this.#values.decode({ text, marks: this.#journal.notes('marks').get(name) });
+  decode(name: string, text: string, onUnknown?: OnUnknownClass): unknown {
+    return text === ''
+      ? undefined
+      : this.#values.decode({ text, marks: this.#journal.notes('marks').get(name) }, onUnknown);
   }
 
   /** Encodes the result of another task. @throws EncodeError */

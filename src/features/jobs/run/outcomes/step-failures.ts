@@ -38,12 +38,14 @@ export class StepFailures {
   }
 
   /** Call this once for each start. Returns undefined if the step must run, or return its result. */
-  replay(name: string): Replay | undefined {
+  replay(name: string, onUnknown: (className: string, order?: number) => void): Replay | undefined {
     const index = this.#thrown.get(name) ?? 0;
     const failure = this.storedOf(name)[index];
     if (failure === undefined) return undefined;
     this.#thrown.set(name, index + 1);
-    const error = replayError(this.#task, `step "${name}" threw`, failure.error);
+    const error = replayError(this.#task, `step "${name}" threw`, failure.error, (className) =>
+      onUnknown(className, failure.order),
+    );
     this.#noteThrown(name, failure, error);
     return { error, rank: failure };
   }
@@ -53,6 +55,10 @@ export class StepFailures {
     const isKept = (failure: StepFailure): boolean =>
       timeoutOf(failure) === 'passed' || isOfAttempt(failure, this.#task.request);
     return this.#journal.notes('failures').get(name)?.filter(isKept) ?? [];
+  }
+
+  get hasUnhandled(): boolean {
+    return this.#unhandled.size > 0;
   }
 
   noteReplay(): void {
@@ -159,7 +165,7 @@ export function replayError(task: TaskContext, source: string, stored: unknown, 
     onUnknown: (className) => {
       warnOnce(
         task,
-        `${source} ${className} in an earlier run, and a plain Error now takes its place. If the handler checks the class, register it with app.errorClass()`,
+        `a plain Error stands in for the ${className} that ${source} in an earlier run. If the handler checks the class, register it with app.errorClass()`,
         `unknown ${className}`,
       );
       onUnknown?.(className);

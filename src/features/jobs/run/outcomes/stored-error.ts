@@ -22,12 +22,13 @@ export interface ErrorClass {
 export interface ErrorOwner {
   readonly name: string;
   readonly app: unknown;
+  readonly isCapturing?: boolean;
 }
 
 export interface RestorePorts {
   /** The classes that the app or the task's options name. */
   readonly known: readonly ErrorClass[];
-  /** Called with the name of a class for which Error stands in. */
+  /** Called with the name of each class for which Error stands in, also in a cause. */
   readonly onUnknown: (className: string) => void;
   /** Called when code reads a property that was left out, masked or cut, such as `response.body`. */
   readonly onLost: (property: string) => void;
@@ -58,7 +59,11 @@ const BUILT_IN: readonly ErrorClass[] = [
 ];
 
 /** The classes that steps have thrown in this process, by the name of the task and of the class. */
-const thrownHere = new Map<string, ErrorClass>();
+const thrownHere = new Map<string, Map<string, ErrorClass>>();
+/** Each run of a test counts as a process of its own. */
+const thrownInTest = new WeakMap<ErrorOwner, Map<string, ErrorClass>>();
+/** The classes for which errors stand in. An outer step may throw such an error again. */
+const lostClasses = new WeakMap<Error, string>();
 
 export function storeError(task: ErrorOwner, thrown: unknown): Stored {
   const copier = new PropertyCopier(secretNamesOf(task));
@@ -95,7 +100,7 @@ function copyOf(task: ErrorOwner, thrown: unknown, path: PropertyPath, copier: P
     return value === undefined ? {} : { value };
   }
   const errorClass: ErrorClass = thrown.constructor;
-  thrownHere.set(`${task.name}\n${errorClass.name}`, errorClass);
+  classesOf(task).set(errorClass.name, errorClass);
   const [name = '', message = '', stack = ''] = ['name', 'message', 'stack'].map((key) => {
     const text = readSafely(thrown, key);
     return typeof text === 'string' ? maskedErrorText(task, thrown, text, MAX_TEXT_CHARACTERS) : '';
@@ -103,7 +108,7 @@ function copyOf(task: ErrorOwner, thrown: unknown, path: PropertyPath, copier: P
   if (message !== readSafely(thrown, 'message')) copier.lose([...path, 'message']);
   const cause = path.length < MAX_CAUSES ? readSafely(thrown, 'cause') : undefined;
   return {
-    className: errorClass.name,
+    className: lostClasses.get(thrown) ?? errorClass.name,
     name,
     message,
     stack,
@@ -117,17 +122,25 @@ function restored(task: ErrorOwner, copy: Copy, ports: RestorePorts): unknown {
   if (!('className' in copy)) return structuredClone(copy.value);
   const { className, name, message, stack, properties, cause } = copy;
   const errorClass =
-    thrownHere.get(`${task.name}\n${className}`) ??
-    [...ports.known, ...BUILT_IN].find((each) => each.name === className);
-  if (errorClass === undefined) ports.onUnknown(className);
+    classesOf(task).get(className) ?? [...ports.known, ...BUILT_IN].find((each) => each.name === className);
   // The constructor is not called, because its parameters are unknown.
   const error = Object.setPrototypeOf(new Error(message), (errorClass ?? Error).prototype as object) as Error;
-  const inner = cause && { cause: restored(task, cause, { ...ports, onUnknown: () => undefined }) };
+  if (errorClass === undefined) {
+    lostClasses.set(error, className);
+    ports.onUnknown(className);
+  }
+  const inner = cause && { cause: restored(task, cause, ports) };
   for (const [key, value] of Object.entries({ name, message, stack, ...inner, ...structuredClone(properties) })) {
     const enumerable = Object.hasOwn(properties, key);
     Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
   }
   return error;
+}
+
+function classesOf(task: ErrorOwner): Map<string, ErrorClass> {
+  return task.isCapturing === true
+    ? thrownInTest.getOrInsert(task, new Map())
+    : thrownHere.getOrInsert(task.name, new Map());
 }
 
 /** Reports each read of a property. That of a message is not, because every log line reads it. */

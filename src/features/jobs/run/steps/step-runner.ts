@@ -1,15 +1,18 @@
 /** Decides what one start of a step does: it replays what an earlier run has stored, or else makes attempts. */
 import { IllegalStateError, TimeoutError } from '../../../../errors.ts';
-import type { TaskContext } from '../../../../tasks/context/context.ts';
-import { isRetry } from '../../../../tasks/outcome/predicates.ts';
+import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
+import { isPause, isRetry } from '../../../../tasks/outcome/predicates.ts';
 import { endOfTurn } from '../../../../util/async/turns.ts';
+import type { Rank } from '../../store/format/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { StoredValues } from '../lists/stored-values.ts';
 import { FunctionResults } from '../outcomes/function-results.ts';
 import { ReplayOrder } from '../outcomes/replay-order.ts';
+import type { StandIns } from '../outcomes/stand-ins.ts';
 import { StepFailures } from '../outcomes/step-failures.ts';
 import { saveMarks } from '../outcomes/step-result.ts';
 import { isBareRetry, lastMoveOf } from '../outcomes/timeouts.ts';
+import type { Block } from '../tree/block.ts';
 import { ChildCalls } from '../waits/child-calls.ts';
 import type { OpenWaits } from '../waits/open-waits.ts';
 import { deletedError, duplicateError, interrupting, rethrow } from './refusals.ts';
@@ -17,6 +20,9 @@ import type { Forgets } from './run-exit.ts';
 import type { StartGate } from './start-gate.ts';
 import { StepAttempt, type AttemptParts } from './step-attempt.ts';
 import type { StepSite } from './step-record.ts';
+
+/** Begins the name of the point at which a test pauses its job for a call. */
+export const CALL_POINT = 'call ';
 
 export interface StepRunnerPorts {
   readonly task: TaskContext;
@@ -36,11 +42,13 @@ export interface StepStart extends StepSite {
 
 export class StepRunner {
   readonly #parts: AttemptParts & StepRunnerPorts;
+  readonly #standIns: StandIns;
   /** A bare retry answers no timeout up to this order: it came from a later list, or in the middle of the replay. */
   #lastUnanswered = 0;
 
-  constructor(ports: StepRunnerPorts, waits: OpenWaits, values: StoredValues) {
+  constructor(ports: StepRunnerPorts, waits: OpenWaits, values: StoredValues, standIns: StandIns) {
     const { task, journal } = ports;
+    this.#standIns = standIns;
     this.#parts = {
       ...ports,
       waits,
@@ -59,7 +67,8 @@ export class StepRunner {
     const obstacle = start.obstacle();
     if (work.kind === 'call' && work.signature !== undefined) await children.check(name, work.signature);
     await journal.load();
-    if (!replays.isPlanned) replays.plan((step) => [...failures.storedOf(step), ...children.failedOf(step)]);
+    if (!replays.isPlanned) replays.plan(this.#failuresOf.bind(this));
+    this.#standIns.reach(name);
     const refusal = this.#refusal(start);
     if (refusal !== undefined) throw interrupting(parent, refusal);
     const item = parent.nearest('item')?.path;
@@ -67,10 +76,13 @@ export class StepRunner {
     // A queue can give a step another context in each run. Only the latest tells which items may own it (item-steps.ts).
     if (storedItem !== item)
       journal.saveNote('item', name, parent.hasReturned ? undefined : item).catch(() => undefined);
-    // A test supplies a result without the kind of its step. That of a call or a sent value has passed JSON.
-    if (task.isCapturing && work.kind !== 'step' && journal.stepOf(name)?.kind === undefined)
-      await journal.saveNote('marks', name, undefined);
-    const failure = work.kind === 'call' ? children.replay(work) : failures.replay(name);
+    if (task.isCapturing && work.kind !== 'step') await this.#adoptSupplied(start, obstacle);
+    const failure =
+      work.kind === 'call'
+        ? children.replay(work)
+        : failures.replay(name, (className, order) =>
+            this.#standIns.note(className, { name, parent, order }, this.#failuresOf.bind(this)),
+          );
     const stored = journal.results.get(name);
     if (failure !== undefined || stored !== undefined) {
       await replays.replay(name, failure?.rank ?? journal.rankOf(name), storedItem);
@@ -83,6 +95,10 @@ export class StepRunner {
       throw failure.error;
     }
     if (obstacle !== undefined) return rethrow(obstacle);
+    const checking = this.#standIns.beforeAttempt(name, parent);
+    if (checking !== undefined) await checking;
+    const reason = checking && (this.#standIns.refusal ?? start.obstacle());
+    if (reason !== undefined) throw reason as unknown;
     task.throwIfAborted();
     start.onAttempt();
     // The call may be running, so the function must not do its work again.
@@ -90,18 +106,28 @@ export class StepRunner {
     const step: StepSite = isCall
       ? { ...start, work: { kind: 'call', name, signature: undefined, untilMs: null } }
       : start;
-    for (;;) {
-      if (work.kind === 'step' && work.retry !== undefined) await this.#awaitRetry(start);
-      const held = start.gate.pass(name, start.activity);
-      if (held !== undefined) await held;
-      const result = await new StepAttempt(this.#parts, step).run();
-      if (result !== undefined) return result;
+    const { lastOrder } = journal;
+    try {
+      for (;;) {
+        if (work.kind === 'step' && work.retry !== undefined) await this.#awaitRetry(start);
+        const held = start.gate.pass(name, start.activity);
+        if (held !== undefined) await held;
+        const result = await new StepAttempt(this.#parts, step).run();
+        if (result !== undefined) return result;
+      }
+    } catch (error) {
+      if (isPause(error) || partsOf(task).controller.signal.aborted)
+        this.#standIns.noteStopped(name, parent, lastOrder);
+      throw error;
     }
   }
 
   /** Returns what the handler gets for an encoded result. */
-  decode(name: string, text: string): unknown {
-    return this.#parts.results.decode(name, text);
+  decode(name: string, text: string, parent: Block): unknown {
+    const { journal, results } = this.#parts;
+    return results.decode(name, text, (className) =>
+      this.#standIns.note(className, { name, parent, order: journal.rankOf(name).order }, this.#failuresOf.bind(this)),
+    );
   }
 
   /** Runs a list or cursor, which counts as a start after the timeouts so far. */
@@ -126,12 +152,30 @@ export class StepRunner {
   /** Makes the next run start failed steps anew. @param thrown - the error that ends this run */
   async forget(which: Forgets, thrown: unknown): Promise<void> {
     const { journal, failures, children } = this.#parts;
+    if (thrown !== undefined && thrown === this.#standIns.refusal) return this.#standIns.keepErrors();
+    await this.#standIns.saveStopped(which === 'unhandled' ? failures.hasUnhandled : which !== 'nothing');
     if (which === 'nothing') return;
     if (which === 'unhandled') return failures.forgetUnhandled();
     const names = [...journal.notes('failures').keys()];
     const answersAfter = isBareRetry(thrown) ? Math.max(this.#lastUnanswered, lastMoveOf(journal)) : Infinity;
     const reopened = failures.reopened(thrown, names, answersAfter);
     await Promise.all([failures.forget(names, reopened), which === 'all' && children.forget()]);
+  }
+
+  /** Returns the stored failures that the starts of a step throw in this run. */
+  #failuresOf(name: string): readonly Rank[] {
+    return [...this.#parts.failures.storedOf(name), ...this.#parts.children.failedOf(name)];
+  }
+
+  /** A test supplies the outcomes of a wait without its kind or arguments. Adds what a worker would have stored. */
+  async #adoptSupplied({ name, work, activity, gate }: StepStart, obstacle: unknown): Promise<void> {
+    const { journal, children } = this.#parts;
+    // The result of a call and a sent value have passed JSON.
+    if (journal.stepOf(name)?.kind === undefined) await journal.saveNote('marks', name, undefined);
+    const index = work.kind === 'call' ? await children.noteArguments(work) : undefined;
+    // A worker runs the handler again after a call.
+    if (index !== undefined && obstacle === undefined)
+      await gate.pass(`${CALL_POINT}${index + 1} of "${name}"`, activity);
   }
 
   /** Waits until the next attempt of a step is due, if one has failed. That is a wait like a sleep. */

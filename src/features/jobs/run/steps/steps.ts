@@ -12,6 +12,7 @@ import type { Activity } from '../tree/activity.ts';
 import { Block, isSoftLimit, type Location } from '../tree/block.ts';
 import type { LoopSite, LoopStore } from '../lists/item-loop.ts';
 import type { StoredValues } from '../lists/stored-values.ts';
+import { StandIns } from '../outcomes/stand-ins.ts';
 import { storedValuesOf } from '../outcomes/step-result.ts';
 import { OpenWaits } from '../waits/open-waits.ts';
 import { ItemSteps } from './item-steps.ts';
@@ -24,6 +25,8 @@ import { beforeFinish, refuseStart } from './uncommitted.ts';
 import { warnOfUnreplayed } from './unreplayed.ts';
 
 export interface StepPorts extends StepRunnerPorts {
+  /** Returns true if the handler has loaded a checkpoint that has data. */
+  readonly hasOwnPosition: () => boolean;
   /** Stores the first list outside a step, in the form that Python reads. */
   readonly checkpoint: LoopStore;
   /** Resolves to true if the job may have several lists in a block, because an earlier release has begun it. */
@@ -48,6 +51,7 @@ interface Start {
 
 export class Steps {
   readonly gate: StartGate;
+  readonly standIns: StandIns;
   readonly #ports: StepPorts;
   readonly #root: Block;
   readonly #waits: OpenWaits;
@@ -69,8 +73,10 @@ export class Steps {
     const onCut = (suspension: unknown): void => this.#root.interrupt(suspension);
     const waits = (this.#waits = new OpenWaits({ task, journal, onCut, onLate }));
     this.#values = storedValuesOf(task);
-    this.#runner = new StepRunner(ports, waits, this.#values);
-    this.#items = new ItemSteps(journal, (name) => this.#starts.has(name));
+    const hasStarted = (name: string): boolean => this.#starts.has(name);
+    this.standIns = new StandIns({ task, journal, hasStarted, hasOwnPosition: ports.hasOwnPosition });
+    this.#runner = new StepRunner(ports, waits, this.#values, this.standIns);
+    this.#items = new ItemSteps(journal, hasStarted);
     this.gate = new StartGate(task, waits, ports.pausePoint);
     this.#root = new Block(
       {
@@ -87,6 +93,7 @@ export class Steps {
         isCutOff: () => cutReason(task) !== undefined && !isInHook(task),
         isInRun: () => findCurrentTask() === task,
         returnedByHandler: () => returnedIn(task),
+        beforeEnd: (block) => this.standIns.beforeEnd(block),
         strays: this.#strays,
       },
       waits.root,
@@ -223,6 +230,8 @@ export class Steps {
   async afterReturn(): Promise<void> {
     const { task, journal } = this.#ports;
     const { activity } = this.#root;
+    const checking = this.standIns.beforeEnd(this.#root);
+    if (checking !== undefined) await checking;
     this.#runner.endReplay();
     if (activity.hasChildren) await untilCut(task, () => this.#root.awaitSteps());
     this.#root.checkLoops();
@@ -242,10 +251,19 @@ export class Steps {
   }
 
   /** Returns the error that ends the run (run-exit.ts), once nothing of the run can overlap the next one. */
-  async afterThrow(thrown: unknown): Promise<unknown> {
+  async afterThrow(given: unknown): Promise<unknown> {
     const { signal, logger } = this.#ports.task;
     const isStopped = (): boolean => signal.aborted && !isSoftLimit(signal.reason);
-    const end = { thrown, interruption: this.#interruptionOfRun(), hasSteps: this.#isUsed, isStopped: isStopped() };
+    const reason = this.#interruptionOfRun() ?? given;
+    if (!signal.aborted && !isSuspension(reason) && !isPause(reason)) await this.standIns.beforeEnd(this.#root);
+    const { refusal } = this.standIns;
+    const thrown = refusal ?? given;
+    const end = {
+      thrown,
+      interruption: refusal ?? this.#interruptionOfRun(),
+      hasSteps: this.#isUsed,
+      isStopped: isStopped(),
+    };
     const { error, ignoresThrown, awaitsLoops } = exitOf(end);
     if (ignoresThrown)
       this.#warn(
@@ -283,7 +301,7 @@ export class Steps {
       const { gate } = this;
       const result = await this.#runner.resultOf({ name, work, parent, activity, obstacle, onAttempt, isLost, gate });
       this.#ports.onOutcome(name, start, result);
-      return this.#runner.decode(name, result);
+      return this.#runner.decode(name, result, parent);
     } catch (error) {
       start.hasThrown = true;
       this.#ports.onOutcome(name, start);

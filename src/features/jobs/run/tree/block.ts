@@ -29,6 +29,8 @@ export interface BlockPorts {
   /** Returns true if the caller has the async context of this run. */
   readonly isInRun: () => boolean;
   readonly returnedByHandler: () => Returned;
+  /** Called when the code of a step or item has ended. It may interrupt the block, and never rejects. */
+  readonly beforeEnd: (block: Block) => Promise<void> | undefined;
   /** The interruptions of lost code that no block has thrown yet. Any running block may have caught them. */
   readonly strays: Set<unknown>;
 }
@@ -220,7 +222,7 @@ export class Block {
 
   /** Runs the code of a step or item. Rejects unless that code has run to its end. */
   async run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
-    const { signal, stopIfCutOff, strays } = this.#ports;
+    const { signal, stopIfCutOff, beforeEnd, strays } = this.#ports;
     const { activity } = this;
     const parent = this.#chain[1] as Block;
     if (activity.kind === 'step' || activity.kind === 'item') (parent.#running ??= new Set()).add(this);
@@ -230,6 +232,8 @@ export class Block {
       parent.#running?.delete(this);
       const stopped = stopIfCutOff();
       if (stopped !== undefined) return await stopped;
+      const checking = this.hasParts ? beforeEnd(this) : undefined;
+      if (checking !== undefined) await checking;
       for (const reason of strays) this.interrupt(reason);
       if (activity.hasChildren) await this.awaitSteps();
       this.checkLoops();
@@ -243,6 +247,7 @@ export class Block {
       parent.#running?.delete(this);
       if (!this.#hasReturned) strays.delete(error);
       await stopIfCutOff();
+      if (this.hasParts && !signal.aborted && !isPause(this.#interruption ?? error)) await beforeEnd(this);
       this.noteThrown(error);
       // After an interruption, the other branches go on as far as they can, which the next run need not repeat.
       this.#hasThrown = this.#interruption === undefined;

@@ -10,6 +10,7 @@ import { BackendError, IllegalStateError, TimeoutError } from '../../../../error
 import { newChildId } from '../../../../protocol/child-ids.ts';
 import { storedException, toWireException } from '../../../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../../../protocol/result-meta.ts';
+import { dumps, loads } from '../../../../protocol/serializers/json.ts';
 import { FAILURE, PENDING, READY_STATES, SUCCESS } from '../../../../protocol/states.ts';
 import { parseIso8601 } from '../../../../protocol/values/iso8601.ts';
 import { waitsOf } from '../../../../protocol/waits.ts';
@@ -91,6 +92,16 @@ export class ChildCalls {
     return undefined;
   }
 
+  /** Stores the hash of a call whose outcome a test has supplied, unless it has one. Returns its index among the step's starts then. */
+  async noteArguments({ name, signature }: CallStep): Promise<number | undefined> {
+    const [calls, index] = [this.#callsOf(name), this.#thrown.get(name) ?? 0];
+    const isSupplied = index < calls.length || this.#journal.results.has(name);
+    if (signature === undefined || !isSupplied || calls[index]?.hash !== undefined) return undefined;
+    calls[index] = { ...this.#newCall(signature), ...calls[index] };
+    await this.#journal.saveNote('calls', name, calls);
+    return index;
+  }
+
   /** Returns false if a deploy, a retry, a resume or the masked copy of an error may have changed a call's arguments. */
   #expectsSameArguments({ author }: ChildCall): boolean {
     const failures = [...this.#journal.notes('failures').values()].flat();
@@ -99,6 +110,7 @@ export class ChildCalls {
 
   /** A deploy loads the task anew, so the same definition rules one out. */
   get #author(): string {
+    if (this.#task.isCapturing) return 'test';
     const { task: definition } = partsOf(this.#task);
     const { id, retries } = this.#task.request;
     const load = loadIds.getOrInsertComputed(definition, () => randomUUID());
@@ -269,7 +281,12 @@ export class ChildCalls {
   }
 
   #hashOf({ task, args, kwargs }: AnySignature): string {
-    return hashOf(headerConfigOf(this.#task.app), { task, args, kwargs, headers: {} });
+    // An interrupted test gives its job a new id where a worker would keep it.
+    const call = { task, args, kwargs, headers: {} };
+    return hashOf(
+      headerConfigOf(this.#task.app),
+      this.#task.isCapturing ? withoutId(call, this.#task.request.id) : call,
+    );
   }
 
   /** Returns when a result from this time expires, in Unix milliseconds, or null if it never does. */
@@ -289,6 +306,14 @@ export function failedCall(error: Error, retries: number): ChildCall {
   const call = { id: newChildId(), isSent: true, dueMs: Date.now(), retries };
   if (error instanceof TimeoutError) return { ...call, failure: 'timeout', isPastDeadline: true };
   return { ...call, failure: { status: FAILURE, result: toWireException(error), traceback: null } };
+}
+
+function withoutId<Call>(call: Call, id: string): Call {
+  try {
+    return loads(dumps(call).replaceAll(id, '')) as Call;
+  } catch {
+    return call; // It has a test double, or a value for another serializer.
+  }
 }
 
 /** The error is copied, because the parent may wait for longer than the child's result is kept. */

@@ -72,6 +72,8 @@ export interface StepNotes {
   readonly marks: readonly Mark[];
   /** True for a wait whose result was deleted with its item, although its value stays. False if its result is its default. */
   readonly received: boolean;
+  /** Has the name OF_RUN. The steps that a pause or shutdown has kept from starting, in a job with stored errors. */
+  readonly next: readonly NextStep[];
   /** Has the name OF_RUN. */
   readonly reports: Reports;
   /** Has the name OF_RUN. The task with which a call is replacing itself (run/replacement.ts), and the `version` of the code that chose it. */
@@ -97,6 +99,7 @@ export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
   unstored: 'celeriac:unstored:',
   marks: 'celeriac:sent:',
   received: 'celeriac:received:',
+  next: 'celeriac:next:',
   reports: 'celeriac:reports:',
   replacement: 'celeriac:replacement:',
 };
@@ -162,6 +165,15 @@ export interface StepRecord extends JobStep, Rank {
   readonly firstFailure?: Rank & { readonly isInItem: boolean };
 }
 
+export interface NextStep {
+  readonly name: string;
+  /** The last order when it was to start. */
+  readonly after: number;
+  /** The name of the step around it, and the path of the item. */
+  readonly parent?: string | undefined;
+  readonly item?: string | undefined;
+}
+
 /** A wait that has begun. Times are in Unix milliseconds. It has its order before its end if its time has decided that (run/outcomes/due-waits.ts). */
 export interface OpenWaitNote extends Rank {
   readonly kind: WaitingStep['kind'];
@@ -180,8 +192,8 @@ export interface Reports {
 /** The attempt of a task in which something has happened. */
 export interface Attempt {
   readonly retries: number;
-  /** The task's id, which changes when its job is resumed. */
-  readonly parentId?: string;
+  /** The task's id, which changes when its job is resumed. Without it, a failure outlasts that of its job (run/outcomes/stand-ins.ts). */
+  readonly parentId?: string | undefined;
 }
 
 export interface StepFailure extends Attempt, Rank {

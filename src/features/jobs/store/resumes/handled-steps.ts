@@ -102,11 +102,12 @@ class FailedJournal {
     return own === other || own.startsWith(`${other}/`) || other.startsWith(`${own}/`);
   }
 
-  /** True if a replay returns the step's result, or throws a timeout that the handler has acted on (run/outcomes/timeouts.ts). */
+  /** True if a replay returns the step's result, or throws its error again (run/outcomes/timeouts.ts, stand-ins.ts). */
   #isSettled(name: string): boolean {
     if (this.#fields.has(RESULT_PREFIX + name) || this.#steps.get(name)?.state === 'completed') return true;
-    const failures = loads(this.#fields.get(NOTE_PREFIXES.failures + name) ?? '[]') as StepFailure[];
-    return failures.at(-1)?.timeout === 'passed';
+    const note = this.#fields.get(NOTE_PREFIXES.failures + name) ?? this.#fields.get(NOTE_PREFIXES.calls + name);
+    const last = (loads(note ?? '[]') as StepFailure[]).at(-1);
+    return last !== undefined && (last.timeout === 'passed' || last.parentId === undefined);
   }
 
   /** Saving an item deletes the results and notes of its steps, but not their records. */

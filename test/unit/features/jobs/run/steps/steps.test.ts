@@ -36,7 +36,7 @@ describe('task.step() in a job', () => {
     ],
     ['concurrency must be', (task) => task.processWithCursor(upTo(1), fail, { concurrency: 0 })],
     ['collect would keep', (task) => task.processWithCursor(upTo(1), fail, { collect: true } as never)],
-    ['use processWithCursor', (task) => task.processWithCheckpoints(upTo(1).read(0) as never, fail)],
+    ['through a cursor', (task) => task.processWithCheckpoints(upTo(1).read(0) as never, fail)],
   ])('incorrect use fails with the error: %s', async (message, handler) => {
     await expect(newJob()(handler)).rejects.toThrow(message);
   });
