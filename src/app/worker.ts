@@ -6,6 +6,7 @@ import { PythonLocks } from '../features/admission/worker/python-locks.ts';
 import { FailureHistory } from '../features/history/worker/failure-history.ts';
 import { Jobs } from '../features/jobs/worker/jobs.ts';
 import type { Composition, Parts } from '../worker/parts.ts';
+import type { Request } from '../worker/request/request.ts';
 import { FreedMemory } from '../worker/settling/freed-memory.ts';
 import { CoreWorker } from '../worker/worker.ts';
 import type { WorkerOptions } from '../worker/options.ts';
@@ -27,6 +28,7 @@ export function composeWorker(parts: Parts): Composition {
   const jobs = new Jobs(parts, pythonLocks);
   const admission = new Admission(parts, jobs, pythonLocks);
   const [freed, history, batches] = [new FreedMemory(parts), new FailureHistory(parts), batchWarnings(parts)];
+  const mayWaitInRedis = (request: Request): boolean => admission.isLimited(request) || admission.isUnique(request);
   return {
     // Their hooks are called in this order.
     features: [
@@ -47,7 +49,7 @@ export function composeWorker(parts: Parts): Composition {
     startPeerLoops,
     onArrival: [
       (request) => queueSlots?.enter(request) ?? true,
-      (request) => jobs.received(request),
+      (request) => jobs.received(request, mayWaitInRedis),
       (request) => admission.debounce.received(request),
       (request) => core.checkOnArrival(request),
       (request) => jobs.waits.check(request),

@@ -51,9 +51,18 @@ export interface StoredMetas {
 export interface StateWriter {
   /** The connection for that script. It waits for replicas. */
   readonly redis: RedisPort;
-  /** Resolves once this process has no pending write of the task's state, which would overwrite the script's. */
-  readonly flushed: (taskId: string) => Promise<void>;
-  readonly encode: (record: ResultRecord) => { readonly value: string | Buffer; readonly expiresSeconds: number };
+  /** Resolves once this process has no pending write of the task's state, which would overwrite the script's. Undefined if it has none. */
+  readonly flushed: (taskId: string) => Promise<void> | undefined;
+  /** @throws what `store` rejects with if a state cannot be encoded, or is too large */
+  readonly encode: (record: ResultRecord, options?: StoreOptions) => EncodedState;
+  /** Reports that the script has stored a state, and whether a subscriber has received it. */
+  readonly stored: (state: EncodedState, isReceived: boolean) => void;
+}
+
+export interface EncodedState {
+  readonly key: string;
+  readonly value: string | Buffer;
+  readonly expiresSeconds: number;
 }
 
 export const NO_METAS: StoredMetas = { key: noMeta, read: noMeta, writer: noMeta };

@@ -195,6 +195,11 @@ export function differingArguments(envelope: Envelope, { verbatim }: VerbatimOfB
   return differingIn(bodyBytes(envelope).toString());
 }
 
+/** Spares a later `differingArguments` its work if the plain form is the same. */
+export function noteIfSame(envelope: Envelope, body: VerbatimOfBody): void {
+  if (body.verbatim === undefined && differingArguments(envelope, body) === null) body.verbatim = '';
+}
+
 /** Returns the verbatim arguments in the text of a call (`loadsCall`), or null if the plain form is the same. */
 export function differingIn(text: string): OwnArguments | null {
   return mayDiffer(text) ? ownArguments(loadsVerbatim(text)) : null;

@@ -14,7 +14,7 @@ import { warnIfEmptied } from '../../protocol/values/emptied.ts';
 import type { LoadJson } from '../../protocol/serializers/json.ts';
 import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
 import { Chunker } from '../../util/async/chunker.ts';
-import type { Backend, StoredMetas, StoreOptions } from '../backend.ts';
+import type { Backend, StateWriter, StoredMetas, StoreOptions } from '../backend.ts';
 import { completionLockMs } from '../chords.ts';
 import { RedisChords } from './redis-chords.ts';
 import { RedisGroups } from './redis-groups.ts';
@@ -25,7 +25,7 @@ import { MetaCache } from '../meta-cache.ts';
 import { type MetaCodec, pendingMeta } from '../meta-codec.ts';
 import { type RetryContext, withRetries } from './retrying-reads.ts';
 import { ResultWaiter } from './result-waiter.ts';
-import { ResultWriter } from './result-writer.ts';
+import { checkSize, ResultWriter, type Write } from './result-writer.ts';
 import { retryPolicy } from '../retry-policy.ts';
 import { Republisher } from './republisher.ts';
 
@@ -113,14 +113,16 @@ export class RedisBackend implements Backend {
       isOrdered: options.chordOrdered,
       lockMs: completionLockMs(config),
     });
+    const stateWriter: StateWriter = {
+      redis: resultWrites,
+      flushed: (taskId) => this.#writer.flushed(keys.task(taskId)),
+      encode: (record, storeOptions) => this.#encode(record, storeOptions),
+      stored: (state, isReceived) => this.#writer.stored(state, isReceived),
+    };
     this.metas = {
       key: (taskId) => keys.task(taskId),
       read: (taskId, payload) => this.#decode(taskId, payload),
-      writer: () => ({
-        redis: resultWrites,
-        flushed: (taskId) => this.#writer.flushed(keys.task(taskId)),
-        encode: (record) => ({ value: codec.encode(record), expiresSeconds: this.#lifetimeOf(record.state) }),
-      }),
+      writer: () => stateWriter,
     };
     this.#reader = new Chunker({
       maxItems: CHUNK,
@@ -153,26 +155,30 @@ export class RedisBackend implements Backend {
   }
 
   store(record: ResultRecord, options?: StoreOptions): Promise<void> {
-    const { codec, keys } = this.#options;
-    const { taskId, state } = record;
     try {
-      return this.#writer.write({
-        key: keys.task(taskId),
-        value: warnIfEmptied(options?.owner, 'its result', () => codec.encode(record, options?.serializer)),
-        expiresSeconds:
-          options?.expiresSeconds === undefined
-            ? this.#lifetimeOf(state)
-            : wholeSeconds(options.expiresSeconds, 'expiresSeconds'),
-        isReady: READY_STATES.has(state),
-        isSuccess: state === SUCCESS,
-        republisher: record.endsCanvas === true && READY_STATES.has(state) ? this.#republisher : undefined,
-        onlyIfWaiting: options?.onlyIfWaiting ?? false,
-        taskId,
-        state,
-      });
+      return this.#writer.write(this.#encode(record, options));
     } catch (error) {
       return Promise.reject(error instanceof Error ? error : new BackendError(String(error)));
     }
+  }
+
+  #encode(record: ResultRecord, options?: StoreOptions): Write {
+    const { codec, keys } = this.#options;
+    const { taskId, state } = record;
+    return checkSize({
+      key: keys.task(taskId),
+      value: warnIfEmptied(options?.owner, 'its result', () => codec.encode(record, options?.serializer)),
+      expiresSeconds:
+        options?.expiresSeconds === undefined
+          ? this.#lifetimeOf(state)
+          : wholeSeconds(options.expiresSeconds, 'expiresSeconds'),
+      isReady: READY_STATES.has(state),
+      isSuccess: state === SUCCESS,
+      republisher: record.endsCanvas === true && READY_STATES.has(state) ? this.#republisher : undefined,
+      onlyIfWaiting: options?.onlyIfWaiting ?? false,
+      taskId,
+      state,
+    });
   }
 
   #lifetimeOf(state: string): number {

@@ -132,13 +132,10 @@ export class ResultWriter {
 
   /**
    * Queues a record. Resolves when it is stored, or skipped because the stored state takes precedence. Rejects with
-   * BackendError if Redis rejects it permanently, it is too large, the retries are exhausted, or the writer is closed.
+   * BackendError if Redis rejects it permanently, the retries are exhausted, or the writer is closed.
    */
   write(write: Write): Promise<void> {
     if (this.#closed) return notStored(write, 'the result backend is closed');
-    if (write.value.length > MAX_VALUE_BYTES) {
-      return notStored(write, `${write.value.length} bytes exceed the Redis limit of ${MAX_VALUE_BYTES}`);
-    }
     this.#outage.onWrite();
     if (this.#outage.isActive && !write.isReady) {
       this.#dropSuperseded(write.key);
@@ -173,12 +170,19 @@ export class ResultWriter {
     });
   }
 
-  /** Resolves once the writes of this key that are pending now have settled. */
-  async flushed(key: string): Promise<void> {
-    const last = [...this.#sending, ...this.#queue].findLast((waiting) => waiting.key === key && !waiting.isSettled);
-    if (last === undefined) return;
+  /** Notes that Redis has a record, which another script may have stored. */
+  stored({ key, value, republisher }: Pick<Write, 'key' | 'value' | 'republisher'>, isReceived: boolean): void {
+    if (!isReceived) republisher?.add(key, value.length);
+    this.#hasStored = true;
+  }
+
+  /** Resolves once the writes of this key that are pending now have settled. Returns undefined if there are none. */
+  flushed(key: string): Promise<void> | undefined {
+    const isPending = (waiting: PendingWrite): boolean => waiting.key === key && !waiting.isSettled;
+    const last = this.#queue.findLast(isPending) ?? this.#sending.findLast(isPending);
+    if (last === undefined) return undefined;
     const { resolve, reject } = last;
-    await new Promise<void>((onStored, onRejected) => {
+    return new Promise<void>((onStored, onRejected) => {
       last.resolve = onStored;
       last.reject = onRejected;
     }).then(resolve, reject);
@@ -305,8 +309,7 @@ export class ResultWriter {
     for (const [i, waiting] of chunk.entries()) {
       const outcome = replies[i] as StoreReply;
       if (typeof outcome === 'string') {
-        if (outcome === 'unreceived') waiting.republisher?.add(waiting.key, waiting.value.length);
-        this.#hasStored = true;
+        this.stored(waiting, outcome !== 'unreceived');
         this.#resolve(waiting);
         continue;
       }
@@ -399,6 +402,13 @@ export class ResultWriter {
     this.#pendingBytes -= waiting.value.length;
     return true;
   }
+}
+
+/** @throws BackendError if Redis cannot hold the record. It would close the connection instead of refusing the write. */
+export function checkSize(write: Write): Write {
+  const { length } = write.value;
+  if (length <= MAX_VALUE_BYTES) return write;
+  throw new BackendError(`${labelOf(write)} not stored: ${length} bytes exceed the Redis limit of ${MAX_VALUE_BYTES}`);
 }
 
 function labelOf({ taskId, state }: Write): string {

@@ -14,6 +14,8 @@ const MAX_CHUNK_BYTES = 256 * 1024;
 
 export interface ChunkCall {
   readonly keys: readonly string[];
+  /** Sent once for a chunk, after the keys of its calls. All calls of a script in one outbox must have the same. */
+  readonly sharedKeys?: readonly string[];
   readonly args: readonly RedisArgument[];
   /** Calls with the same subject, such as a job's id, never share a chunk, and are first sent in their order. */
   readonly subject: string;

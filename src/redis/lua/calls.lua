@@ -1,5 +1,6 @@
 -- Runs a chunk of calls in one script (../scripting/chunked-script.ts). Each call has its own range of KEYS and of ARGV.
 --
+-- KEYS   those of all calls, and then any that they share
 -- ARGV   those of all calls, and last the numbers of keys and of arguments of each call, separated by spaces
 -- Reply  for each call its reply or its error. The caller sends the calls again that the list does not reach
 --- @include "redis/lua/refusals.lua"

@@ -47,7 +47,7 @@ export class ChunkedScript<Input extends readonly unknown[], Output> extends Lua
   }
 
   #evaluateAll(redis: RedisPort, chunk: readonly PendingCall<Output>[]): Promise<unknown> {
-    const keys = ([] as string[]).concat(...chunk.map(({ call }) => call.keys));
+    const keys = ([] as string[]).concat(...chunk.map(({ call }) => call.keys), chunk[0]?.call.sharedKeys ?? []);
     const sizes = chunk.map(({ call }) => `${call.keys.length} ${call.args.length}`).join(' ');
     const args = ([] as RedisArgument[]).concat(...chunk.map(({ call }) => call.args), [sizes]);
     return this.evaluate(redis, keys, args);

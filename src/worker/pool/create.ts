@@ -50,6 +50,8 @@ export interface PoolOptions {
   readonly logger: Logger;
   /** Returns the requests that are currently running. */
   readonly running: () => Iterable<Request>;
+  /** Called if a task runs in another process than the one that `assign` has named. */
+  readonly reassigned?: ((request: Request) => void) | undefined;
   /** Raised for the tasks that run on the worker's own event loop. */
   readonly loopBlockLimit?: LoopBlockLimit;
   readonly config: Config;
@@ -116,6 +118,7 @@ export function createPool(options: PoolOptions): Pool {
     aliveTimeoutSeconds: isGiven(config, 'worker_proc_alive_timeout') ? config.workerProcAliveTimeout : ALIVE_SECONDS,
     defaultLimits: { hard: config.taskTimeLimit, soft: config.taskSoftTimeLimit },
     redirect: options.redirect ?? null,
+    reassigned: options.reassigned,
     runtime,
     logger,
   });

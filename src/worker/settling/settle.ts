@@ -142,16 +142,6 @@ export class Settlement {
     }
   }
 
-  /**
-   * Stores the STARTED state. Callers need not await this, because writes are ordered and later states cannot overtake
-   * it.
-   */
-  async storeStarted(request: Request): Promise<void> {
-    const { hostname } = this.ports;
-    const result = { pid: request.workerPid ?? process.pid, hostname };
-    await storeState(request, { state: 'STARTED', result }, this.ports);
-  }
-
   async #endAfterError(request: Request, outcome: RequestOutcome, error: unknown): Promise<void> {
     const { ports } = this;
     const exception = toWireException(error);

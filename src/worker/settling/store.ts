@@ -1,9 +1,11 @@
 /** Stores a task's state in the result backend, and updates its canvas accordingly. */
-import type { StoreOptions } from '../../backend/backend.ts';
+import type { EncodedState, StoreOptions } from '../../backend/backend.ts';
 import { shouldStore } from '../../backend/should-store.ts';
 import { BackendError, EncodeError } from '../../errors.ts';
 import type { ExtendedMeta, ResultRecord } from '../../protocol/result-meta.ts';
 import { saferepr } from '../../protocol/values/saferepr.ts';
+import { openWaitsOf } from '../../protocol/waits.ts';
+import type { Background } from '../../util/async/background.ts';
 import { cutText } from '../../util/values/cut-text.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { Request } from '../request/request.ts';
@@ -18,11 +20,28 @@ type StateToStore = Pick<ResultRecord, 'state' | 'result' | 'traceback'> & {
 
 /** Stores the task's state. Returns undefined if nothing needs to be stored, which saves a promise. */
 export function storeState(request: Request, outcome: StateToStore, ports: SettlementPorts): Promise<void> | undefined {
-  const { type, headers } = request;
-  const policy = { ignoreResult: request.ignoresResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored };
-  const isStored = shouldStore(outcome.state, policy);
-  const tracker = outcome.state === 'STARTED' ? undefined : ports.features.trackerOf(request);
+  const isStored = storesState(request, outcome.state);
+  const tracker = ports.features.trackerOf(request);
   if (!isStored && tracker === undefined) return undefined;
+  const record = recordOf(request, outcome, ports);
+  if (tracker?.storing === undefined) return storeRecord(request, record, ports);
+  return tracker.storing(request, record, isStored ? () => storeRecord(request, record, ports) : null);
+}
+
+/** Returns the state STARTED, or null if the task stores none. */
+export function startedRecord(request: Request, ports: SettlementPorts): ResultRecord | null {
+  // A task that was suspended has started before, and may have stored its progress since.
+  if (!storesState(request, 'STARTED') || openWaitsOf(request) !== null) return null;
+  const result = { pid: request.workerPid ?? process.pid, hostname: ports.hostname };
+  return recordOf(request, { state: 'STARTED', result }, ports);
+}
+
+function storesState({ ignoresResult, type }: Request, state: string): boolean {
+  return shouldStore(state, { ignoreResult: ignoresResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored });
+}
+
+function recordOf(request: Request, outcome: StateToStore, ports: SettlementPorts): ResultRecord {
+  const { headers } = request;
   const record: ResultRecord = {
     taskId: headers.id,
     state: outcome.state,
@@ -33,8 +52,7 @@ export function storeState(request: Request, outcome: StateToStore, ports: Settl
   if (outcome.traceback !== undefined) record.traceback = tracebackToStore(request, outcome.traceback, ports);
   if (outcome.children !== undefined) record.children = outcome.children;
   if (mayEndCanvas(request)) record.endsCanvas = true;
-  if (tracker?.storing === undefined) return storeRecord(request, record, ports);
-  return tracker.storing(request, record, isStored ? () => storeRecord(request, record, ports) : null);
+  return record;
 }
 
 /**
@@ -52,9 +70,29 @@ function mayEndCanvas({ headers, body: { embed } }: Request): boolean {
   return headers.parentId !== null && embed.chord === null && (embed.chain?.length ?? 0) === 0;
 }
 
+/** Stores the STARTED state in the background. Writes are ordered, so later states cannot overtake it. */
+export function storeStarted(
+  request: Request,
+  { background, settlement: { ports } }: { background: Background; settlement: { ports: SettlementPorts } },
+): void {
+  const record = startedRecord(request, ports);
+  if (record !== null) background.run('storing STARTED', storeRecord(request, record, ports));
+}
+
 export function storeRecord(task: Request, record: ResultRecord, ports: SettlementPorts): Promise<void> {
   if (task.type.resultExtended) return storeExtended(task, record, ports);
   return ports.backend.store(record, storeOptionsOf(task, record, ports));
+}
+
+/** Returns what `storeRecord` would write, for a feature that stores it together with its own keys. */
+export function encodeRecord(task: Request, record: ResultRecord, ports: SettlementPorts): EncodedState {
+  const [{ encode }, options] = [ports.backend.metas.writer(), storeOptionsOf(task, record, ports)];
+  if (task.type.resultExtended) record.extended = extended(task, ports.hostname);
+  try {
+    return encode(record, options);
+  } catch (error) {
+    return encode(withArgumentReprs(record, error), options);
+  }
 }
 
 function storeOptionsOf(
@@ -88,18 +126,10 @@ async function propagateFailure(
   ports: SettlementPorts,
 ): Promise<void> {
   if (hasNoFailureFollowUps(request.body.embed)) return;
-  const { ignoresResult, type } = request;
-  const stores = shouldStore('FAILURE', {
-    ignoreResult: ignoresResult,
-    storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored,
-  });
-  await ports.followUps.fail(request, { exception, traceback }, stores, children);
+  await ports.followUps.fail(request, { exception, traceback }, storesState(request, 'FAILURE'), children);
 }
 
-/**
- * Stores the state with the `result_extended` fields. If the handler has made the arguments unserializable, their repr
- * is stored instead.
- */
+/** Stores the state with the `result_extended` fields. */
 async function storeExtended(task: Request, record: ResultRecord, ports: SettlementPorts): Promise<void> {
   const { backend, hostname } = ports;
   const storeOptions = storeOptionsOf(task, record, ports);
@@ -107,11 +137,16 @@ async function storeExtended(task: Request, record: ResultRecord, ports: Settlem
   try {
     await backend.store(record, storeOptions);
   } catch (error) {
-    if (!(error instanceof EncodeError) || record.state === 'SUCCESS') throw error;
-    const { args, kwargs } = record.extended;
-    record.extended = { ...record.extended, args: saferepr(args), kwargs: saferepr(kwargs) };
-    await backend.store(record, storeOptions);
+    await backend.store(withArgumentReprs(record, error), storeOptions);
   }
+}
+
+/** Replaces arguments that the handler may have made unserializable with their repr. Rethrows any other error. */
+function withArgumentReprs(record: ResultRecord, error: unknown): ResultRecord {
+  if (!(error instanceof EncodeError) || record.state === 'SUCCESS' || record.extended === undefined) throw error;
+  const { args, kwargs } = record.extended;
+  record.extended = { ...record.extended, args: saferepr(args), kwargs: saferepr(kwargs) };
+  return record;
 }
 
 /** Returns the fields that `result_extended` adds to a stored state. */

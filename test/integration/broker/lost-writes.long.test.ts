@@ -185,7 +185,7 @@ test('a job that was acknowledged early fails if Redis has lost its end, and one
   const statusOf = async ({ id }: AsyncResult): Promise<unknown> => (await manager.getJob(id)).status;
   const running = await send('job', 'slow');
   await started('slow');
-  const end = proxy.hold('command', (command) => runs.includes('quick') && command.includes('succeeding'));
+  const end = proxy.hold('command', (command) => runs.includes('quick') && command.includes('completed'));
   const ended = await send('job', 'quick');
   const held = await end;
   const lose = await snapshot(redis);

@@ -242,6 +242,10 @@ describe.each(POOLS)('pool %s', (title, args) => {
     expect(await run('add', 1)).toBe(2);
   });
 
+  test.each(['job', 'limited_job'])('the state STARTED of a %s names the process that runs it', async (name) => {
+    expect(await run(name)).toBe('STARTED');
+  });
+
   test('Ignore leaves a task PENDING, and Reject without requeue fails it', async () => {
     const [ignored, rejected] = [await send('ignore'), await send('reject')];
     expect(await run('add', 1)).toBe(2);

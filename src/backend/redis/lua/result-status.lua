@@ -1,7 +1,7 @@
 -- Only the first bytes of a stored meta are inspected, since it may be megabytes long. JSON and msgpack metas from
 -- both celeriac and Python begin with the status. Other values (YAML, which sorts its keys, or compressed data) are
 -- left for the caller to decode. cjson is unsuitable because it accepts invalid JSON and rejects deep nesting.
-local HEAD_END = 95
+local HEAD_END = '95'
 
 -- Returns the status found in the first bytes of a stored meta, or nil if it cannot be determined from them.
 local function status_of(head)

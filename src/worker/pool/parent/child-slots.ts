@@ -2,6 +2,7 @@
  * Assigns each run to a slot in a child process or thread. If a run's child has died, the run waits here for the
  * replacement.
  */
+import type { Request } from '../../request/request.ts';
 import type { Child } from './child.ts';
 import type { Supervisor } from './supervisor.ts';
 import { FRAME } from '../wire/frames.ts';
@@ -14,6 +15,7 @@ export interface ChildSlotsOptions {
   readonly supervisor: Supervisor;
   readonly limits: RunLimits;
   readonly maxTasksPerChild: number | null;
+  readonly reassigned: ((request: Request) => void) | undefined;
 }
 
 export class ChildSlots {
@@ -99,11 +101,13 @@ export class ChildSlots {
   }
 
   #send(run: Run, child: Child): void {
-    const { supervisor, limits, maxTasksPerChild } = this.#options;
+    const { supervisor, limits, maxTasksPerChild, reassigned } = this.#options;
     const { request, seq, hasHooks } = run;
-    // Update the pid that `inspect active` reports for the task. The child that was first assigned may have died and
-    // been replaced by this one.
-    request.workerPid = child.pid;
+    // The child that was first assigned may have died, or the run has had to wait for a child.
+    if (request.workerPid !== child.pid) {
+      request.workerPid = child.pid;
+      reassigned?.(request);
+    }
     limits.begin(run, child);
     const head = this.#heads.of(request, timeLimitsOf(request).soft, hasHooks);
     child.runCount += 1;

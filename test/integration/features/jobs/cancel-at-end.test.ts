@@ -50,7 +50,7 @@ const isIdle = () => until('the ack', async () => (await app.broker.command('EXI
 const marks =
   (id: string): Matcher =>
   (command) =>
-    calls(SET_RUN_FIELDS)(command) && command.includes(keys.record(id));
+    (calls(SET_RUN_FIELDS)(command) || calls(END)(command)) && command.includes(keys.record(id));
 
 /** Returns the statuses that the metrics have counted for a task since its counters were deleted. */
 async function counted(task: string): Promise<[string, number][]> {
@@ -108,18 +108,9 @@ describe.each([
   });
 });
 
-test("a job that ignores its result sends its end before its mark's reply", async () => {
-  const holding = proxy.hold('reply', marks('pipelined'));
-  await send('pipelined', 'ignores', false);
-  const held = await holding;
-  await until('the end', async () => (await field('pipelined', 'ended_as')) === 'completed');
-  held.pass();
-  await isIdle();
-});
-
 test('a cancel changes nothing, and says so, while the outcome of a run that has ended is overdue', async () => {
   const holding = proxy.hold('reply', marks('overdue'));
-  await send('overdue', 'returns', false);
+  await send('overdue', 'returns', true);
   const held = await holding;
   const job = await manager.cancelJob('overdue');
   expect(job.status).toBe('running');

@@ -16,9 +16,10 @@ import {
   SNAPSHOT,
   START,
 } from '../../../../src/features/jobs/store/access/transition-scripts.ts';
-import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
+import { Celeriac, JobManager, signals, type AsyncResult, type TaskContext } from '../../../../src/index.ts';
 import { markRedelivered } from '../../../../src/protocol/redelivery.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
+import { onCleanup } from '../../../support/cleanup.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { startLockstep } from '../../../support/lockstep.ts';
@@ -29,23 +30,31 @@ import { testWorker } from '../../../support/worker.ts';
 
 const ID = 'the-job';
 const DAY = 86_400;
-const SCRIPTS = [CREATE, REGISTER, SNAPSHOT, START, SET_FIELDS, SET_RUN_FIELDS, SET_META, SHELVE, END, PROGRESS];
+const SCRIPTS = [CREATE, REGISTER, SNAPSHOT, START, SET_FIELDS, SET_RUN_FIELDS, SET_META, SHELVE, END, PROGRESS, STORE];
 const server = useRedis();
 let url: string;
 let redis: RedisPort;
 let proxy: Proxy;
 let client: Celeriac;
-/** The commands that name a key of the job, apart from its result. */
+/** The commands that name a key of the job, or its state. */
 let sent: string[];
 
 beforeEach(async () => {
   url = server.freshDb();
   redis = testPort(url);
-  for (const script of [...SCRIPTS, STORE]) await redis.command('SCRIPT', 'LOAD', script.lua);
+  for (const script of SCRIPTS) await redis.command('SCRIPT', 'LOAD', script.lua);
   proxy = await Proxy.start(url);
   client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   sent = [];
-  const own = [keys.meta(ID), keys.record(ID), keys.pause(ID), keys.checkpoint(ID), keys.results(ID), ID];
+  const own = [
+    `celery-task-meta-${ID}`,
+    keys.meta(ID),
+    keys.record(ID),
+    keys.pause(ID),
+    keys.checkpoint(ID),
+    keys.results(ID),
+    ID,
+  ];
   proxy.fail((command) => {
     if (command.some((word) => own.includes(word)))
       sent.push(SCRIPTS.find((script) => calls(script)(command))?.name ?? String(command[0]));
@@ -53,28 +62,143 @@ beforeEach(async () => {
   });
 });
 
-async function start(run: (task: TaskContext) => unknown = () => 1): Promise<Worker> {
-  const app = new Celeriac('test', { brokerUrl: url, resultBackend: proxy.url });
+async function start(run: (task: TaskContext) => unknown = () => 1, settings = {}, concurrency = 4): Promise<Worker> {
+  const app = new Celeriac('test', { brokerUrl: url, resultBackend: proxy.url, ...settings });
   app.configure({ logger: keepingLogger() });
   app.task('work', { bind: true, job: true }, (task) => run(task));
-  const worker = testWorker(app);
+  const worker = testWorker(app, { concurrency });
   await worker.start();
   return worker;
 }
 
-const send = (options = {}) => client.sendTask('work', { taskId: ID, ...options });
 const meta = async () => JSON.parse(String(await redis.command('GET', keys.meta(ID)))) as Record<string, unknown>;
 const field = (name: string) => redis.command('HGET', keys.record(ID), name);
 const reaches = (status: string) =>
   until(status, async () => (await redis.command('ZSCORE', keys.index('status', status), ID)) !== null);
-const RUN = ['job-start', 'job-set-run-fields', 'job-end'];
+const RUN = ['job-start', 'job-end'];
 
-test('a job that is sent as a task is registered, started, marked as succeeding and ended in one call each', async () => {
+/** Sends a job as Celery does, of which nothing is stored until a worker has it. */
+async function send(options = {}): Promise<AsyncResult> {
+  const result = await client.sendTask('work', { taskId: ID, queue: 'staged', ...options });
+  const message = String(await redis.command('RPOP', 'staged'));
+  await redis.command('LPUSH', 'celery', message.replace(/"lang": ?"js"/u, '"lang": "py"'));
+  return result;
+}
+
+test.each([
+  ['by default', {}, 'SUCCESS'],
+  ['with extended results', { resultExtended: true }, 'SUCCESS'],
+  ['with compressed results', { resultCompression: 'gzip' }, 'SUCCESS'],
+  ['with an early ack', { taskAnnotations: { work: { acksLate: false } } }, 'SUCCESS'],
+  ['if it ignores its result', { taskIgnoreResult: true }, 'PENDING'],
+])('a job and its states are written twice, at its start and at its end, %s', async (_when, settings, state) => {
+  await start(undefined, settings);
+  await send({ expires: 3600, ignoreResult: state === 'PENDING' });
+  await reaches('completed');
+  expect(sent).toEqual(RUN);
+  expect(await meta()).toMatchObject({ task_name: 'work', status: 'completed', started_at: await field('started_at') });
+  expect([await field('unstored'), (await redis.command('EXISTS', `celery-task-meta-${ID}`)) === 1]).toEqual(
+    state === 'PENDING' ? ['1', false] : [null, true],
+  );
+});
+
+test('a job that fails is written twice too, and its last progress is read', async () => {
+  await start(() => Promise.reject(new Error('no')));
+  await send();
+  await reaches('failed');
+  expect(sent).toEqual(['job-start', 'GET', 'job-end']);
+  await expect(client.asyncResult(ID).get()).rejects.toThrow('no');
+});
+
+test('a worker need not read a job that its sender has registered', async () => {
+  await client.task('work', { job: true }, () => 0).applyAsync({ taskId: ID });
+  const { created_at } = await meta();
+  await start();
+  await reaches('completed');
+  expect([sent, (await meta())['created_at']]).toEqual([RUN, created_at]);
+});
+
+test("a report of progress that the handler does not await does not overwrite the job's failure", async () => {
+  const storing = proxy.hold('reply', calls(STORE));
+  await start(async (task) => {
+    void task.updateState({ state: 'FIRST' });
+    const held = await storing;
+    void task.updateState({ state: 'SECOND' });
+    setImmediate(() => held.pass());
+    throw new Error('no');
+  });
+  await send();
+  await reaches('failed');
+  expect([sent.at(-1), await client.asyncResult(ID).state()]).toEqual(['job-end', 'FAILURE']);
+});
+
+test('a job is registered before a receiver hears of it', async () => {
+  const calls: string[][] = [];
+  onCleanup(signals.taskReceived.connect(() => void calls.push([...sent])));
   await start();
   await send();
   await reaches('completed');
-  expect(sent).toEqual(['job-register', ...RUN]);
-  expect(await meta()).toMatchObject({ task_name: 'work', status: 'completed', started_at: await field('started_at') });
+  expect(calls).toEqual([['job-register']]);
+});
+
+/** Starts a worker whose only slot is taken until `release` is called. */
+async function startBusy(): Promise<{ worker: Worker; runs: string[]; release: () => void }> {
+  const [gate, runs] = [Promise.withResolvers(), [] as string[]];
+  const release = (): void => gate.resolve(undefined);
+  const worker = await start(({ request }) => (request.id === ID ? runs.push(ID) : gate.promise), {}, 1);
+  onCleanup(release);
+  await send({ taskId: 'other' });
+  await until('the slot to be taken', () => worker.state.active.size === 1);
+  return { worker, runs, release };
+}
+
+test.each([
+  ['pauseJob', 'paused'],
+  ['cancelJob', 'cancelled'],
+] as const)('a job that waits for a slot is found, and obeys %s', async (action, status) => {
+  const { runs, release } = await startBusy();
+  await send();
+  await reaches('pending');
+  await autoClose(new JobManager(client))[action](ID);
+  release();
+  await until('the ack', async () => (await redis.command('EXISTS', 'unacked')) === 0);
+  expect([runs, await meta()]).toEqual([[], expect.objectContaining({ task_name: 'work', status })]);
+});
+
+test('a job that is revoked just after its arrival is listed with its task', async () => {
+  const { worker, release } = await startBusy();
+  await send();
+  await until('the arrival', () => worker.state.reserved.length === 1);
+  worker.state.revoked.add(ID);
+  release();
+  await until('the ack', async () => (await redis.command('EXISTS', 'unacked')) === 0);
+  expect(await meta()).toMatchObject({ task_name: 'work' });
+});
+
+test('a copy that is fetched with its job is dropped, although it gets a slot after the end', async () => {
+  const { worker, runs, release } = await startBusy();
+  await send();
+  await send();
+  await until('both to wait', () => worker.state.reserved.length === 2);
+  release();
+  await until('the acks', async () => (await redis.command('EXISTS', 'unacked')) === 0);
+  expect(runs).toEqual([ID]);
+});
+
+test('a copy that waits for a slot while another worker completes its job is dropped', async () => {
+  const { runs, release } = await startBusy();
+  const gate = Promise.withResolvers();
+  await start(() => gate.promise, { taskDefaultQueue: 'elsewhere' });
+  await client.sendTask('work', { taskId: ID, queue: 'elsewhere' });
+  await reaches('running');
+  const reading = proxy.hold('reply', (command) => command[0] === 'HGET' && command.includes('outcome'));
+  await send();
+  (await reading).pass();
+  gate.resolve(undefined);
+  await reaches('completed');
+  release();
+  await until('the acks', async () => (await redis.command('EXISTS', 'unacked')) === 0);
+  expect(runs).toEqual([]);
 });
 
 test.each([
@@ -87,7 +211,7 @@ test.each([
   });
   await send();
   await reaches('completed');
-  expect(sent).toEqual(['job-register', 'job-start', 'MGET', ...further, 'job-set-run-fields', 'job-end']);
+  expect(sent).toEqual(['job-start', 'MGET', ...further, 'job-end']);
 });
 
 test('createJob makes two calls besides its send, and the worker only reads that job on arrival', async () => {
@@ -126,7 +250,7 @@ test.each([
   await send();
   await reaches('completed');
   await until('the ack', async () => (await redis.command('EXISTS', 'unacked')) === 0);
-  expect(sent).toEqual(['job-register', 'job-start', ...progressCalls(3 * count), 'job-set-run-fields', 'job-end']);
+  expect(sent).toEqual(['job-start', ...progressCalls(3 * count), 'job-end']);
   expect(await redis.command('EXISTS', keys.checkpoint(ID), keys.results(ID))).toBe(0);
 });
 
@@ -140,7 +264,7 @@ test('steps that run side by side share their calls, although their results pass
   );
   await send();
   await reaches('completed');
-  expect(sent).toEqual(['job-register', 'job-start', ...progressCalls(3), 'job-set-run-fields', 'job-end']);
+  expect(sent).toEqual(['job-start', ...progressCalls(3), 'job-end']);
 });
 
 test.each([
@@ -295,7 +419,7 @@ test("another program's change of the meta costs one more call, and is kept", as
   await start(async () => redis.command('SET', keys.meta(ID), JSON.stringify({ ...(await meta()), note: 'theirs' })));
   await send();
   await reaches('completed');
-  expect(sent).toEqual(['job-register', ...RUN, 'job-end']);
+  expect(sent).toEqual([...RUN, 'job-end']);
   expect(await meta()).toMatchObject({ note: 'theirs', status: 'completed' });
 });
 
@@ -315,7 +439,7 @@ test.each([
   expect([runs, await field('started_at')]).toEqual([0, null]);
 });
 
-test.each([REGISTER, START, END])('a job runs once and completes if the reply to $name is lost', async (script) => {
+test.each([START, END])('a job runs once and completes if the reply to $name is lost', async (script) => {
   let runs = 0;
   await start(() => (runs += 1));
   const lost = proxy.lose('reply', calls(script));

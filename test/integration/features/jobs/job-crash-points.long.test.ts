@@ -17,6 +17,7 @@ import { testPort } from '../../../support/channel.ts';
 import { autoClose, tempFolder, useRedis } from '../../../support/fixture.ts';
 import { startWorker, type RunningWorker } from '../../../support/processes.ts';
 import { calls, Proxy, pushes, type Instant, type Matcher } from '../../../support/proxy.ts';
+import { closesRecord } from '../../../support/split-end.ts';
 import { until } from '../../../support/until.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', '..', 'dist', 'index.js');
@@ -120,8 +121,10 @@ async function expectEnded(ids: readonly string[], status: string): Promise<void
 const stores =
   (state: string, id: string): Matcher =>
   (command) =>
-    calls(STORE)(command) && command.includes(`celery-task-meta-${id}`) && command.some((word) => word.includes(state));
-const closes: Matcher = (command) => calls(END)(command) && command.includes(keys.record('third'));
+    (calls(STORE)(command) || calls(END)(command)) &&
+    command.includes(`celery-task-meta-${id}`) &&
+    command.some((word) => word.includes(state));
+const closes: Matcher = (command) => closesRecord(command) && command.includes(keys.record('third'));
 
 test.each<[string, Instant, Matcher]>([
   ['has taken over the checkpoint, but not the arguments', 'reply', calls(RESUME)],

@@ -224,7 +224,7 @@ describe('a purge of a paused job that has its message', () => {
     await pausedInQueue(false);
     const ending = proxy.hold(
       'reply',
-      (words, reply) => words.includes(keys.meta(ID)) && String(reply).includes('done'),
+      (words, reply) => words.includes(keys.record(ID)) && String(reply).includes('done'),
     );
     const purging = purger.control.purge();
     const held = await ending;
@@ -375,7 +375,7 @@ describe('a purge that dies after it has detached the messages', () => {
       for (const set of [broker.unackedIndex, broker.waiting('celery')])
         await command('ZADD', set, '9000000000', field);
     }
-    await dieAt((words) => words.includes(keys.meta(ID)));
+    await dieAt((words) => words.includes(keys.record(ID)));
     await manager.app.control.purge();
     await expectEnded();
   });

@@ -1,12 +1,12 @@
 /** A job's status while its stored state lags behind: after an end that stored nothing, and at the start of a retry. */
 import { expect, test } from '@jest/globals';
-import { END } from '../../../../src/features/jobs/store/access/transition-scripts.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { testPort } from '../../../support/channel.ts';
 import { onCleanup, useRedis } from '../../../support/fixture.ts';
 import { snapshot } from '../../../support/lost-writes.ts';
-import { calls, Proxy, type Held } from '../../../support/proxy.ts';
+import { Proxy } from '../../../support/proxy.ts';
 import { openShop } from '../../../support/shop.ts';
+import { closesRecord, splitEnd } from '../../../support/split-end.ts';
 import { until } from '../../../support/until.ts';
 
 const server = useRedis();
@@ -34,13 +34,14 @@ test.each([
   const { app, jobs, proxy, redis, gate, ofWorker, start, ended } = await open();
   ofWorker.task('job', { job: true, acksLate }, async () => {
     await gate.promise;
+    await splitEnd(redis, 'id');
     if (status === 'failed') throw new Error('no');
   });
   await start();
-  const result = await app.sendTask('job');
+  const result = await app.sendTask('job', { taskId: 'id' });
   await until('the start', async () => (await result.state()) === 'STARTED');
   const lose = await snapshot(redis);
-  const closing = proxy.hold('command', calls(END));
+  const closing = proxy.hold('command', closesRecord);
   gate.resolve(undefined);
   await closing;
   await lose(proxy);
@@ -84,15 +85,10 @@ test('a new call under the id of a job that has ignored its result is running', 
 });
 
 test('a job whose next attempt has started is running until it has stopped, so a resume repeats no step', async () => {
-  const { jobs, proxy, gate, ofWorker, start, reaches } = await open();
+  const { app, jobs, gate, ofWorker, start, reaches } = await open();
   const effects: string[] = [];
-  let storing: Promise<Held> | undefined;
   ofWorker.task('job', { bind: true, job: true }, async (task) => {
-    if (task.request.retries === 0) {
-      await until('the first state', async () => (await jobs.getJob(task.request.id)).state === 'STARTED');
-      storing = proxy.hold('command', (command) => command.some((word) => word.includes('"STARTED"')));
-      throw task.retry({ countdown: 0.2 });
-    }
+    if (task.request.retries === 0) throw task.retry({ countdown: 0.2 });
     await task.step('charge', async () => {
       effects.push('charge');
       await gate.promise;
@@ -101,12 +97,11 @@ test('a job whose next attempt has started is running until it has stopped, so a
   });
   await start();
   const id = await jobs.createJob('job');
-  await until('the first attempt', () => storing !== undefined);
-  const held = await (storing as Promise<Held>);
-  onCleanup(() => proxy.cutAll());
+  await until('the second attempt', () => effects.length > 0);
+  // The first attempt's worker may store its state after the second has started.
+  await (await app.backend()).store({ taskId: id, state: 'RETRY', result: null });
   expect(await jobs.pauseJob(id)).toMatchObject({ status: 'running', state: 'RETRY' });
   await jobs.resumeJob(id);
-  held.pass();
   gate.resolve(undefined);
   await reaches(id, 'completed');
   expect(effects).toEqual(['charge', 'mail']);

@@ -8,12 +8,13 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { FINAL_STATUSES } from '../../../../src/features/jobs/store/format/status.ts';
-import { SET_RUN_FIELDS } from '../../../../src/features/jobs/store/access/transition-scripts.ts';
+import { END } from '../../../../src/features/jobs/store/access/transition-scripts.ts';
 import { Celeriac, JobConflictError, JobManager, type Job, type JobStatus } from '../../../../src/index.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { calls, Proxy, type Matcher } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { isReleaseRun } from '../../../support/release-run.ts';
+import { splitEnd } from '../../../support/split-end.ts';
 import { until } from '../../../support/until.ts';
 import { testWorker } from '../../../support/worker.ts';
 
@@ -262,12 +263,13 @@ const TRANSITIONS: readonly Transition[] = [
     run: (trial) => trial.act('cancel').then(() => has(trial, 'ended')),
   },
   {
-    name: "a worker's end of a completed job",
+    name: "a worker's end of a completed job that takes several writes",
     held: 'worker',
     stage: 'running',
     statuses: ['running', 'completed'],
-    after: calls(SET_RUN_FIELDS),
+    after: calls(END),
     async run(trial) {
+      await splitEnd(manager.app.broker, trial.id);
       trial.first.resolve();
       trial.last.resolve();
       await has(trial, 'ended');

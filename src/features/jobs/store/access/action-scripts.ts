@@ -5,7 +5,7 @@ import { defineScript, type ScriptCall } from '../../../../redis/scripting/scrip
 import { STEP_COUNT } from '../format/journal-fields.ts';
 import type { JobKeys } from '../format/keys.ts';
 import { createArguments, type NewJob } from './scripts.ts';
-import { argumentsOf, keysOf, snapshot, type MetaChange } from './transition-scripts.ts';
+import { argumentsOf, snapshot, type MetaChange } from './transition-scripts.ts';
 
 /** Identifies a job and its task's state as they were read. */
 export interface Versions {
@@ -29,7 +29,16 @@ export interface Successor {
 }
 
 function actionKeys(keys: JobKeys, id: string, stateKey: string): string[] {
-  return [...keysOf(keys, id), stateKey, keys.checkpoint(id), keys.results(id)];
+  return [
+    keys.meta(id),
+    keys.legacyMeta(id),
+    keys.pause(id),
+    keys.record(id),
+    keys.indexPrefix,
+    stateKey,
+    keys.checkpoint(id),
+    keys.results(id),
+  ];
 }
 
 function callOf(

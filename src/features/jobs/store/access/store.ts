@@ -48,7 +48,8 @@ export class JobStore {
     this.keys = keys;
     this.index = new JobIndex(redis, keys);
     this.#outbox = new Outbox(redis);
-    this.transitions = new JobTransitions(this.#outbox, keys);
+    const results = ports?.metas.writer().redis ?? redis;
+    this.transitions = new JobTransitions(this.#outbox, results === redis ? this.#outbox : new Outbox(results), keys);
     this.actions = new JobActions(redis, keys, ports?.metas ?? NO_METAS);
   }
 

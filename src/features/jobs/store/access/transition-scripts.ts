@@ -1,9 +1,11 @@
 /** Typed wrappers for the scripts that change a job's state. lua/known-job.lua documents what they share. */
+import type { EncodedState } from '../../../../backend/backend.ts';
 import { UNKNOWN_CALL } from '../../../../backend/progress.ts';
 import type { RedisArgument } from '../../../../redis/base/port.ts';
+import type { ChunkCall } from '../../../../redis/connection/outbox.ts';
 import * as reply from '../../../../redis/scripting/reply.ts';
 import { defineChunkedScript } from '../../../../redis/scripting/chunked-script.ts';
-import { copyField, writeCarrier, type Carrier } from '../format/carrier.ts';
+import { copyField, type Carrier } from '../format/carrier.ts';
 import { ttlAfter, type JobKeys } from '../format/keys.ts';
 import type { PackedMessage } from '../format/record.ts';
 import { indexArguments, type IndexEntry } from './scripts.ts';
@@ -36,14 +38,13 @@ export type SnapshotReply = ReturnType<typeof snapshot>;
 const verdictOrSnapshot = (found: unknown): string | SnapshotReply =>
   Array.isArray(found) ? snapshot(found) : reply.text(found);
 
-export function keysOf(keys: JobKeys, id: string): string[] {
-  return [keys.meta(id), keys.legacyMeta(id), keys.pause(id), keys.record(id), keys.indexPrefix];
+function callOf(keys: JobKeys, id: string, args: RedisArgument[], more: readonly string[] = []): ChunkCall {
+  return { subject: id, keys: [keys.record(id), ...more], sharedKeys: keys.prefixes, args };
 }
 
-function keysWithProgress(keys: JobKeys, id: string): string[] {
-  const all = keysOf(keys, id);
-  all.push(keys.checkpoint(id), keys.results(id));
-  return all;
+function callOfRun(keys: JobKeys, id: string, args: RedisArgument[], state: EncodedState | undefined): ChunkCall {
+  const own = state === undefined ? [keys.record(id)] : [keys.record(id), state.key];
+  return { subject: id, keys: own, sharedKeys: keys.prefixesWithProgress, args };
 }
 
 const NO_ENTRY = ['', '', '', '', '', '', ''];
@@ -60,18 +61,14 @@ export function argumentsOf({ known, text, entry }: MetaChange, seconds: number)
 
 export const SNAPSHOT = defineChunkedScript({
   file: 'features/jobs/store/lua/job-snapshot.lua',
-  call: (keys: JobKeys, id: string) => ({ subject: id, keys: keysOf(keys, id), args: [] }),
+  call: (keys: JobKeys, id: string) => callOf(keys, id, []),
   binary: true,
   reply: snapshot,
 });
 
 export const SET_META = defineChunkedScript({
   file: 'features/jobs/store/lua/job-set-meta.lua',
-  call: (keys: JobKeys, change: MetaChange) => ({
-    subject: change.id,
-    keys: keysOf(keys, change.id),
-    args: argumentsOf(change, keys.settings.metaSeconds),
-  }),
+  call: (keys: JobKeys, change: MetaChange) => callOf(keys, change.id, argumentsOf(change, keys.settings.metaSeconds)),
   binary: true,
   reply: verdictOrSnapshot,
 });
@@ -85,14 +82,13 @@ export interface Registration {
 export const REGISTER = defineChunkedScript({
   file: 'features/jobs/store/lua/job-register.lua',
   call: (keys: JobKeys, change: MetaChange, { onlyIfNew, message, etaMs }: Registration) => {
-    const { id } = change;
     const { metaSeconds, checkpointSeconds } = keys.settings;
-    const call = { subject: id, keys: keysOf(keys, id), args: argumentsOf(change, metaSeconds) };
-    call.args.push(onlyIfNew ? '1' : '', ...(message ?? ['', '']), keys.settings.layout?.() ?? '');
-    if (etaMs === null) return call;
-    call.keys.push(keys.log(id), keys.checkpoint(id), keys.results(id));
-    call.args.push(etaMs, ttlAfter(etaMs, metaSeconds), ttlAfter(etaMs, checkpointSeconds));
-    return call;
+    const args = argumentsOf(change, metaSeconds);
+    args.push(onlyIfNew ? '1' : '', ...(message ?? ['', '']), keys.settings.layout?.() ?? '');
+    const { id } = change;
+    if (etaMs === null) return callOf(keys, id, args);
+    args.push(etaMs, ttlAfter(etaMs, metaSeconds), ttlAfter(etaMs, checkpointSeconds));
+    return callOf(keys, id, args, [keys.log(id), keys.checkpoint(id), keys.results(id)]);
   },
   binary: true,
   reply: verdictOrSnapshot,
@@ -105,6 +101,10 @@ export interface Runner {
   /** The id of the broker from which the message has come (../../upkeep/lost-jobs.ts). */
   readonly broker?: string;
   readonly carrying?: Carrying;
+  /** The carrier as it is stored, with the instance. */
+  readonly carrierText?: string;
+  /** The state STARTED, which the same write stores. */
+  readonly state?: EncodedState | undefined;
 }
 
 /** Lets a start accept whichever carrier the job has. */
@@ -121,11 +121,10 @@ export interface Carrying {
   readonly replacement: string | null;
 }
 
-function carryingArguments({ instance, carrying }: Runner): RedisArgument[] {
+function carryingArguments({ carrying, carrierText = '' }: Runner): RedisArgument[] {
   if (carrying === undefined) return ['', ANY_CARRIER, '', '', '', ''];
   const { carrier, expected, isFirst, replacement } = carrying;
-  const text = writeCarrier(carrier, instance);
-  return [text, expected, carrier.key, isFirst ? '1' : '', copyField(carrier.tag), replacement ?? ''];
+  return [carrierText, expected, carrier.key, isFirst ? '1' : '', copyField(carrier.tag), replacement ?? ''];
 }
 
 interface Start {
@@ -140,8 +139,9 @@ export const START = defineChunkedScript({
   call: (keys: JobKeys, change: MetaChange, runner: Runner, { refusal, startedAt, message }: Start) => {
     const args = argumentsOf(change, keys.settings.metaSeconds);
     args.push(refusal, startedAt, runner.instance, runner.worker, runner.acksLate ? '1' : '0');
-    args.push(runner.broker ?? '', Date.now(), ...carryingArguments(runner), ...(message ?? []));
-    return { subject: change.id, keys: keysWithProgress(keys, change.id), args };
+    args.push(runner.broker ?? '', Date.now(), ...carryingArguments(runner));
+    args.push(runner.state?.expiresSeconds ?? '', runner.state?.value ?? '', ...(message ?? []));
+    return callOfRun(keys, change.id, args, runner.state);
   },
   binary: true,
   reply: verdictOrSnapshot,
@@ -157,30 +157,47 @@ export const SET_RUN_FIELDS = defineChunkedScript({
   reply: reply.flag,
 });
 
+/** What a run writes together with its job's end. */
+export interface RunOutcome {
+  /** From this mark on, a cancel is too late, and a message with the job's id is a new call (../format/carrier.ts). */
+  readonly mark: string;
+  /** Writes nothing if a cancel has come first. */
+  readonly unlessCancelled: boolean;
+  /** Writes only the mark and the state, because other writes must precede the job's end. */
+  readonly staysOpen: boolean;
+  /** Undefined if the task ignores this outcome. */
+  readonly state: EncodedState | undefined;
+  /** The SHA1 of a state that may be overwritten although the script cannot read it, or ''. */
+  readonly seenSha1: string;
+}
+
 export interface End {
   readonly status: JobStatus;
   readonly completedAt: string;
   /** The call that has ended, if it is known. A success leaves the progress of other calls with the same id. */
   readonly call?: string | undefined;
-  /** The run that has ended, if its own worker records the end: its carrier, and whether it has stored its outcome. */
+  /** The run that has ended, if its own worker records the end: its carrier, and whether it stores its outcome. */
   readonly run?: { readonly carrier: string; readonly isStored: boolean } | undefined;
-  /** The pending reply to the run's end mark. If it is true, a cancel has come first, and the job does not get this end. */
-  readonly isCancelled?: Promise<boolean> | undefined;
+  readonly outcome?: RunOutcome | undefined;
   /** Ends the job only if it still has this carrier. '' stands for a job that has neither started nor paused. */
   readonly ifCarrier?: string | undefined;
 }
 
 export const END = defineChunkedScript({
   file: 'features/jobs/store/lua/job-end.lua',
-  call: (keys: JobKeys, change: MetaChange, { status, completedAt, call = UNKNOWN_CALL, run, ifCarrier }: End) => {
+  call: (keys: JobKeys, change: MetaChange, end: End) => {
+    const { status, completedAt, call = UNKNOWN_CALL, run, outcome, ifCarrier = ANY_CARRIER } = end;
     const { checkpointSeconds, metaSeconds, isCheckpointTtlGiven } = keys.settings;
     // A failed job can be resumed for as long as it is kept.
     const isExtended = status === 'failed' && isCheckpointTtlGiven !== true;
     const progressSeconds = isExtended ? Math.max(checkpointSeconds, metaSeconds) : checkpointSeconds;
     const args = argumentsOf(change, metaSeconds);
     args.push(status, completedAt, progressSeconds, call, run?.carrier ?? '', run?.isStored === true ? '1' : '');
-    if (ifCarrier !== undefined) args.push(ifCarrier);
-    return { subject: change.id, keys: keysWithProgress(keys, change.id), args };
+    args.push(ifCarrier);
+    if (outcome !== undefined)
+      args.push(outcome.mark, outcome.unlessCancelled ? '1' : '', outcome.staysOpen ? '1' : '');
+    if (outcome?.state !== undefined) args.push(outcome.state.expiresSeconds, outcome.state.value, outcome.seenSha1);
+    return callOfRun(keys, change.id, args, outcome?.state);
   },
   binary: true,
   reply: verdictOrSnapshot,

@@ -14,7 +14,7 @@ import { packMessage, writeRecord, type MessageRecord, type RecordChanges } from
 import { CREATE, type NewJob } from './scripts.ts';
 import { readStatus, type JobStatus } from '../format/status.ts';
 import { readMetas, type StoredJob } from './stored-job.ts';
-import { END, REGISTER, SET_META, SNAPSHOT, START } from './transition-scripts.ts';
+import { ANY_CARRIER, END, REGISTER, SET_META, SNAPSHOT, START } from './transition-scripts.ts';
 import type { End, MetaChange, Runner, SnapshotReply } from './transition-scripts.ts';
 
 /**
@@ -27,15 +27,27 @@ export interface JobStart {
   readonly result: StartResult;
   readonly known: KnownJob;
   readonly problems: StoredJob['problems'];
+  /** With `taken`: the job, if the start has read it. */
+  readonly found?: JobSnapshot;
   /** True if the job has started, and has no journal. */
   readonly isBlank?: boolean;
+  /** True if the job has started, and the runner's state is stored. */
+  readonly hasState?: boolean;
 }
+
+/**
+ * `unreceived` is `done` with a state that no subscriber has received. After `cancelled`, nothing is written. After `open` and
+ * `unstored`, the run's end is marked, but the job has yet to end. `unstored` leaves the state to the result backend.
+ */
+export type EndResult = 'done' | 'unreceived' | 'cancelled' | 'open' | 'unstored';
 
 export interface Arrival {
   readonly message: MessageRecord;
   /** False for a job that may still inherit arguments from the one that it resumes. Its message is not stored. */
   readonly isComplete: boolean;
   readonly etaMs: number | null;
+  /** @defaultValue now */
+  readonly createdAt?: string | undefined;
 }
 
 export interface JobEnding extends End {
@@ -61,10 +73,13 @@ const MAX_ATTEMPTS = 20;
 
 export class JobTransitions {
   readonly #redis: Outbox;
+  readonly #outcomes: Outbox;
   readonly #keys: JobKeys;
 
-  constructor(redis: Outbox, keys: JobKeys) {
+  /** @param outcomes - the connection for an end that stores a task's state, which waits for replicas */
+  constructor(redis: Outbox, outcomes: Outbox, keys: JobKeys) {
     this.#redis = redis;
+    this.#outcomes = outcomes;
     this.#keys = keys;
   }
 
@@ -107,8 +122,9 @@ export class JobTransitions {
     const message = packing instanceof Promise ? await packing : packing;
     const meta = metaOf(this.#keys, id, known);
     const status = etaMs === null ? (readStatus(meta.status) ?? 'pending') : 'scheduled';
+    const created = arrival.createdAt === undefined ? undefined : { created_at: meta.created_at ?? arrival.createdAt };
     // Like any job that has ended, an expired one keeps its status until the next start.
-    const changed = hasExpired(meta) ? undefined : withStatus(meta, arrival.message, status);
+    const changed = hasExpired(meta) ? undefined : withStatus(meta, arrival.message, status, created);
     const change = changeOf(id, known, changed, status);
     const reply = await REGISTER.run(this.#redis, this.#keys, change, { onlyIfNew, message, etaMs });
     if (typeof reply !== 'string') return parseSnapshot(this.#keys, id, reply);
@@ -122,7 +138,8 @@ export class JobTransitions {
    */
   async start(id: string, known: KnownJob, message: MessageRecord, runnerOf: () => Runner): Promise<JobStart> {
     for (let current = known, attempts = 1; ; attempts += 1) {
-      const packed = current.hasMessage ? null : await packMessage(message);
+      const packing = current.hasMessage ? null : packMessage(message);
+      const packed = packing instanceof Promise ? await packing : packing;
       const { newer, older, problems } = metasOf(this.#keys, id, current);
       const startedAt = current.startedAt ?? nowIso();
       const running = withStatus(newer ?? older ?? {}, message, 'running', { started_at: startedAt });
@@ -130,35 +147,36 @@ export class JobTransitions {
       const isPaused = (newer?.paused === undefined ? older : newer)?.paused === true;
       const refusal = isPaused ? 'paused' : running === undefined ? 'cancelled' : '';
       const start = { refusal, startedAt, message: packed };
-      const reply = await START.run(this.#redis, this.#keys, change, runnerOf(), start);
+      const runner = runnerOf();
+      const reply = await START.run(this.#redis, this.#keys, change, runner, start);
       if (typeof reply === 'string') {
-        const result = reply === 'blank' ? 'started' : (reply as StartResult);
+        const [verdict, unstored] = reply.split(' ');
+        const result = verdict === 'blank' ? 'started' : (verdict as StartResult);
         // A blank start skips the read of the journal. But that read is what refuses a missing `celeriac_job_prefix`
         // before the first step has an effect, so such an app never gets a blank start.
-        const isBlank = reply === 'blank' && this.#keys.settings.offeredPrefix === undefined;
+        const isBlank = verdict === 'blank' && this.#keys.settings.offeredPrefix === undefined;
         const after = result === 'started' ? afterWrite(current, running, change, startedAt, true) : current;
-        return { result, known: after, problems, isBlank };
+        return { result, known: after, problems, isBlank, hasState: result === 'started' && unstored === undefined };
       }
       this.#limitAttempts(id, attempts);
-      current = parseSnapshot(this.#keys, id, reply).known;
+      const found = parseSnapshot(this.#keys, id, reply);
+      current = found.known;
+      if (isTaken(runner, current.carrier)) return { result: 'taken', known: current, problems, found };
     }
   }
 
   /** Records that a job has finished, and deletes the data that is needed only to resume it. */
-  end(id: string, ending: JobEnding, known = NEW_JOB): Promise<void> {
+  end(id: string, ending: JobEnding, known = NEW_JOB): Promise<EndResult> {
+    const redis = ending.outcome?.state === undefined ? this.#redis : this.#outcomes;
     return this.#withMeta(id, known, (current, meta) => {
       const change = changeOf(id, current, endedMeta(meta, ending), meta.forgotten === true ? null : ending.status);
-      const write = (): Promise<Reply> => END.run(this.#redis, this.#keys, change, ending);
-      // The first attempt does not wait to hear of a cancel. A cancel changes the meta, so the script would refuse that
-      // attempt anyway.
-      if (current === known || ending.isCancelled === undefined) return write();
-      return ending.isCancelled.then((isRefused) => (isRefused ? 'done' : write()));
-    });
+      return END.run(redis, this.#keys, change, ending);
+    }) as Promise<EndResult>;
   }
 
   /** Writes a job's status to its meta and to the index. Does nothing if the job was canceled. */
-  setStatus(id: string, origin: Origin, status: JobStatus): Promise<void> {
-    return this.#withMeta(id, NEW_JOB, (current, meta) =>
+  async setStatus(id: string, origin: Origin, status: JobStatus): Promise<void> {
+    await this.#withMeta(id, NEW_JOB, (current, meta) =>
       SET_META.run(this.#redis, this.#keys, changeOf(id, current, withStatus(meta, origin, status), status)),
     );
   }
@@ -168,8 +186,8 @@ export class JobTransitions {
    *
    * @param change - returns the new meta, or undefined to leave it unchanged. It may be called with an outdated one first.
    */
-  changeMeta(id: string, change: (meta: JobMeta) => JobMeta | undefined): Promise<void> {
-    return this.#withMeta(id, NEW_JOB, (current, meta) =>
+  async changeMeta(id: string, change: (meta: JobMeta) => JobMeta | undefined): Promise<void> {
+    await this.#withMeta(id, NEW_JOB, (current, meta) =>
       SET_META.run(this.#redis, this.#keys, changeOf(id, current, change(meta), null)),
     );
   }
@@ -178,10 +196,10 @@ export class JobTransitions {
     id: string,
     known: KnownJob,
     write: (known: KnownJob, meta: JobMeta) => Promise<Reply>,
-  ): Promise<void> {
+  ): Promise<string> {
     for (let current = known, attempts = 1; ; attempts += 1) {
       const reply = await write(current, metaOf(this.#keys, id, current));
-      if (typeof reply === 'string') return;
+      if (typeof reply === 'string') return reply;
       this.#limitAttempts(id, attempts);
       current = parseSnapshot(this.#keys, id, reply).known;
     }
@@ -191,6 +209,18 @@ export class JobTransitions {
     if (attempts >= MAX_ATTEMPTS)
       throw new IllegalStateError(`${this.#keys.meta(id)} keeps being changed by other programs`);
   }
+}
+
+/** Decides as job-start.lua does, which spares an attempt that it would refuse. */
+function isTaken({ carrying, carrierText }: Runner, carrier: string | undefined): boolean {
+  if (carrying === undefined || carrier === undefined) return false;
+  return ![ANY_CARRIER, carrier].includes(carrying.expected) && carrier !== carrierText;
+}
+
+/** Returns a job without an ETA as `registerIfNew` has left it. */
+export function asRegistered(origin: Origin, createdAt: string): KnownJob {
+  const meta = withStatus({}, origin, 'pending', { created_at: createdAt }) as JobMeta;
+  return { meta: writeMeta(meta), legacyMeta: null, written: meta, startedAt: null, hasMessage: true };
 }
 
 /** Returns the stored form of a job whose message is yet to be sent. */

@@ -62,6 +62,9 @@ const PREFIXES = ['metaPrefix', 'legacyMetaPrefix', 'pausePrefix', 'checkpointPr
 
 export class JobKeys {
   readonly settings: JobKeySettings;
+  /** The beginnings of a job's keys and of the index, as ../lua/transition.lua takes them. */
+  readonly prefixes: readonly string[];
+  readonly prefixesWithProgress: readonly string[];
   readonly #ownPrefix: string;
 
   constructor(settings: Partial<JobKeySettings> = {}, clusterPrefix = '') {
@@ -69,6 +72,8 @@ export class JobKeys {
     const full = (start: string): string => inHashSlotOf(clusterPrefix, given.prefix + start);
     this.settings = { ...given, ...Object.fromEntries(PREFIXES.map((name) => [name, full(given[name])])) };
     this.#ownPrefix = full('celeriac:');
+    this.prefixes = [this.meta(''), this.legacyMeta(''), this.pause(''), this.record(''), this.indexPrefix];
+    this.prefixesWithProgress = [this.checkpoint(''), this.results(''), ...this.prefixes];
   }
 
   meta(id: string): string {

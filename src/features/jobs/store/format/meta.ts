@@ -130,12 +130,11 @@ export function nowIso(): string {
   return isoformat(Date.now());
 }
 
-let lastParsed: { readonly text: string; readonly epochMs: number | null } = { text: '', epochMs: null };
+/** The form of `nowIso`, which each transition parses. */
+const OWN_TIMESTAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}000\+00:00$/u;
 
 /** Parses a timestamp from a job's meta to Unix milliseconds. A timestamp without an offset is read as UTC. */
 export function parseTimestamp(text: unknown): number | null {
   if (typeof text !== 'string') return null;
-  // Each transition parses the job's creation time, and jobs that arrive together share it.
-  if (text !== lastParsed.text) lastParsed = { text, epochMs: parseIso8601(text)?.epochMs ?? null };
-  return lastParsed.epochMs;
+  return (OWN_TIMESTAMP.test(text) && Date.parse(text)) || (parseIso8601(text)?.epochMs ?? null);
 }

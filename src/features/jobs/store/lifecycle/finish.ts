@@ -67,7 +67,7 @@ export interface FinishPorts {
   ) => Promise<void>;
 }
 
-export interface FinishOptions extends Partial<Omit<JobEnding, 'status'>> {
+export interface FinishOptions extends Partial<Omit<JobEnding, 'status' | 'outcome'>> {
   /** True if the job's own id has its state already. Its chord and chain are then left to the process that has stored it. */
   readonly isStored?: boolean;
   /** True for a cancel that no worker will receive a message for. */
@@ -81,8 +81,7 @@ export interface FinishOptions extends Partial<Omit<JobEnding, 'status'>> {
 }
 
 /**
- * Gives a job and its former ids an outcome, and returns those ids. A stored SUCCESS is not overwritten. With `isStored` and
- * empty `formerIds`, the end of a completed or failed job joins the chunk of the caller's tick.
+ * Gives a job and its former ids an outcome, and returns those ids. A stored SUCCESS is not overwritten.
  */
 export async function finish(
   ports: FinishPorts,
@@ -112,8 +111,8 @@ export async function finish(
     }
   }
   if (!isStored) await backend.store({ ...outcome, taskId: id });
-  const { run, isCancelled, ifCarrier, isExpired, known } = options;
-  await closeRecord(store, id, { ...ending, run, isCancelled, ifCarrier, isExpired }, known);
+  const { run, ifCarrier, isExpired, known } = options;
+  await closeRecord(store, id, { ...ending, run, ifCarrier, isExpired }, known);
   return formerIds;
 }
 
@@ -128,8 +127,8 @@ async function formerIdsOf(store: JobStore, id: string, message?: MessageRecord 
   return message ? continuedJobs(store, id, message.headers, ownerOf(await store.readOne(id))) : [];
 }
 
-function closeRecord(store: JobStore, id: string, ending: JobEnding, known?: KnownJob): Promise<void> {
-  const end = (): Promise<void> => store.transitions.end(id, ending, known);
+function closeRecord(store: JobStore, id: string, ending: JobEnding, known?: KnownJob): Promise<unknown> {
+  const end = (): Promise<unknown> => store.transitions.end(id, ending, known);
   // The end of a cancelled job deletes the journal that names its children. Beside an expired message, they are another call's.
   return ending.status === 'cancelled' && !ending.isExpired ? store.revokeChildren(id).then(end) : end();
 }

@@ -1,19 +1,23 @@
 -- Records the final status of jobs, and deletes the data that is needed only to resume them. The keys get their normal TTL,
--- because they have none from a job's start. For each job:
+-- because they have none from a job's start. A run's end mark and outcome are part of the same write. For each job:
 --
--- KEYS   1 to 5 as in transition.lua, 6 checkpoint, 7 item results
+-- KEYS   1 as in transition.lua. With an outcome: 2 the task's state
 -- ARGV   1 to 11 as in transition.lua, 12 status, 13 time of the end, 14 TTL in seconds of the remaining progress,
 --        15 the call whose progress a success deletes, 16 the carrier of the run that has ended, or '', 17 '1' if that
---        run has stored its outcome, 18 optional: the carrier that the job must still have, or '' for a job that has
---        neither started nor paused. There is no index entry for a job that was deleted.
--- Reply  'done', or the snapshot
+--        run stores its outcome, 18 the carrier that the job must still have ('*' for any, '' for a job that has neither
+--        started nor paused). There is no index entry for a job that was deleted.
+--        From the run itself: 19 its end mark, 20 '1' if a cancel prevents the end, 21 '1' if the job stays open.
+--        With an outcome: 22 to 24 as in store-result.lua
+-- Reply  an EndResult (../access/transitions.ts), or the snapshot
 --- @include "features/jobs/store/lua/transition.lua"
 --- @include "backend/redis/lua/progress-of-call.lua"
+--- @include "backend/redis/lua/store-result.lua"
+--- @include "features/jobs/store/lua/is-cancelled.lua"
 --- @include "features/jobs/store/lua/index-waits.lua"
 --- @include "features/jobs/store/lua/keep-steps.lua"
 --- @include "features/jobs/store/lua/lifetime.lua"
 
-local has_progress = existence_of(keys_at(6, 7))
+local has_progress = existence_among_jobs(progress_of)
 local kept, released = {}, {}
 
 -- Returns the number of fields that it has gone through.
@@ -35,24 +39,38 @@ local function end_progress(record, checkpoint, results, status, seconds, call)
 end
 
 local function finish(job)
-  local flag, record, _, checkpoint, results = unpack(KEYS, job.key + 2, job.key + 6)
-  local status, ended_at, progress_seconds, call, own_carrier, stored, if_carrier = unpack(ARGV, job.arg + 11, job.last_arg)
-  if if_carrier then
-    local carrier, started_at, held_at = unpack(redis.call('HMGET', record, 'carrier', 'started_at', 'held_at'))
+  local meta, flag, record, checkpoint, results = job.meta_key, job.flag_key, job.record, progress_of(job)
+  local status, ended_at, progress_seconds, call, own_carrier, stored, if_carrier, mark, unless_cancelled, stays_open,
+    state_seconds, state, digest = unpack(ARGV, job.arg + 11, job.last_arg)
+  -- The job ends even if another program has overwritten its record.
+  local carrier, end_mark, ended_as = unpack(redis.pcall('HMGET', record, 'carrier', 'outcome', 'ended_as'))
+  if if_carrier ~= '*' then
+    local started_at, held_at = unpack(redis.call('HMGET', record, 'started_at', 'held_at'))
     if (carrier or started_at or held_at or '') ~= if_carrier then return 'done' end
   end
+  if unless_cancelled == '1' and is_cancelled_first(meta, end_mark, ended_as, job.flag) then return 'cancelled' end
+
+  local verdict = state and store_result(KEYS[job.key + 1], state_seconds, state, digest)
+  local is_unstored = type(verdict) == 'table'
+  -- The record belongs to any run that has started since.
+  if carrier and carrier ~= own_carrier then mark = nil end
+  if is_unstored or stays_open == '1' then
+    local succeeding = state and status == 'completed' and { 'succeeding', '1' } or {}
+    if mark then set_fields(record, job.seconds, 'outcome', mark, unpack(succeeding)) end
+    return is_unstored and 'unstored' or 'open'
+  end
+  local reply = verdict == 2 and 'unreceived' or 'done'
 
   write_meta(job, job.seconds)
   if job.id == '' then
     redis.call('DEL', flag, record, checkpoint, results)
-    return 'done'
+    return reply
   end
   if job.flag then redis.call('DEL', flag) end
-  -- The job ends even if another program has overwritten its record.
-  redis.pcall('HSET', record, 'ended', '1', 'ended_as', status, 'ended_at', ended_at)
-  -- A run writes its end mark before its outcome. So if Redis has lost the mark, it has lost the outcome too.
-  local run = redis.pcall('HMGET', record, 'carrier', 'outcome')
-  if run[1] == own_carrier and (stored ~= '1' or not run[2]) then redis.call('HSET', record, 'unstored', '1') end
+  if mark then redis.pcall('HSET', record, 'ended', '1', 'ended_as', status, 'ended_at', ended_at, 'outcome', mark)
+  else redis.pcall('HSET', record, 'ended', '1', 'ended_as', status, 'ended_at', ended_at) end
+  -- An outcome is never stored before its end mark. So if Redis has lost the mark, it has lost the outcome too.
+  if carrier == own_carrier and (stored ~= '1' or not (mark or end_mark)) then redis.call('HSET', record, 'unstored', '1') end
   if status ~= 'completed' then index_waits(INDEX, job.id, redis.pcall('HGET', record, 'waiting'), false) end
   redis.pcall('HDEL', record, 'held_at', 'instance', 'worker', 'acks_late', 'succeeding', 'waiting', 'run_at')
   redis.call('EXPIRE', record, job.seconds)
@@ -61,7 +79,7 @@ local function finish(job)
   local had_progress = has_progress(checkpoint, results)
   -- The resume of a failed job needs the results of its children, and its former ids must lead to it.
   table.insert(status == 'failed' and had_progress and kept or released, job.id)
-  return 'done', had_progress and end_progress(record, checkpoint, results, status, progress_seconds, call)
+  return reply, had_progress and end_progress(record, checkpoint, results, status, progress_seconds, call)
 end
 
 local replies = change_jobs(finish)

@@ -1,13 +1,13 @@
 -- Records that a worker has received the messages of jobs. For each job:
 --
--- KEYS   1 to 5 as in transition.lua. With an ETA: 6 log, 7 checkpoint, 8 item results
+-- KEYS   1 as in transition.lua. With an ETA: 2 log, 3 checkpoint, 4 item results
 -- ARGV   1 to 11 as in transition.lua, 12 '1' if the job must have no record, 13 the message's field ('' for none) and
 --        14 value, 15 the layout. With an ETA: 16 that time, minimum TTL in seconds of 17 the job's keys and 18 its progress
 -- Reply  'done', or the snapshot
 --- @include "features/jobs/store/lua/transition.lua"
 --- @include "features/jobs/store/lua/extend-job.lua"
 
-local has_record = existence_of(keys_at(4, 4))
+local has_record = existence_among_jobs(record_of)
 
 local function has_message(record)
   return redis.call('HEXISTS', record, 'message') == 1 or redis.call('HEXISTS', record, 'message_z') == 1
@@ -27,8 +27,8 @@ return change_jobs(function(job)
   write_lasting_meta(job, ttl)
   job.is_indexed = true
   if eta then
-    local meta, _, flag, _, _, log, checkpoint, results = unpack(KEYS, job.key, job.key + 7)
-    extend_job({ meta, record, flag, log }, seconds, checkpoint, results, progress_seconds)
+    local log, checkpoint, results = unpack(KEYS, job.key + 1, job.key + 3)
+    extend_job({ job.meta_key, record, job.flag_key, log }, seconds, checkpoint, results, progress_seconds)
   end
   return 'done'
 end)

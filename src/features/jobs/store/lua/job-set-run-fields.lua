@@ -18,10 +18,7 @@ local has_flag = existence_of(flags)
 return answer_calls(runs, function(run)
   local record, meta, flag, arg, last_arg = unpack(run)
   local carrier, end_mark, ended_as = unpack(redis.call('HMGET', record, 'carrier', 'outcome', 'ended_as'))
-  -- A cancel shows in the pause flag, or in `ended_as` once the job's end has deleted that flag. A terminate sets no
-  -- flag, and so does not refuse the write: a run that is stopped with SIGUSR1 may still store a partial result.
-  local has_stop = meta and (ended_as == 'cancelled' or not end_mark and has_flag(flag))
-  if has_stop and is_cancelled(meta) then return 1 end
+  if meta and is_cancelled_first(meta, end_mark, ended_as, has_flag(flag)) then return 1 end
   if carrier == ARGV[arg] then redis.call('HSET', record, unpack(ARGV, arg + 2, last_arg))
   elseif not carrier then set_fields(record, unpack(ARGV, arg + 1, last_arg)) end
   return 0

@@ -4,7 +4,12 @@ import { RedisReplyError } from '../../../../../src/errors.ts';
 import type { StoredJob } from '../../../../../src/features/jobs/store/access/store.ts';
 import { NEW_JOB } from '../../../../../src/features/jobs/store/access/known-job.ts';
 import { ANY_CARRIER, type Runner } from '../../../../../src/features/jobs/store/access/transition-scripts.ts';
-import type { JobStart, StartResult } from '../../../../../src/features/jobs/store/access/transitions.ts';
+import type {
+  EndResult,
+  JobEnding,
+  JobStart,
+  StartResult,
+} from '../../../../../src/features/jobs/store/access/transitions.ts';
 import { STANDARD_KEYS } from '../../../../../src/features/jobs/store/format/keys.ts';
 import { JobGate, type JobGatePorts } from '../../../../../src/features/jobs/worker/job-gate.ts';
 import { JobRuns } from '../../../../../src/features/jobs/worker/job-runs.ts';
@@ -43,6 +48,8 @@ function gateOn(
     isRedisFull: () => false,
     callOf: () => 'call',
     nodename: 'node@h',
+    startedRecord: () => null,
+    storeStarted: () => undefined,
     logger: keepingLogger(lines),
     signal,
     ...otherPorts,
@@ -142,26 +149,34 @@ test("a retry's start that arrives after a takeover does not take the job from i
     ownership: { isCertain: () => isOwner, check: () => isOwner },
   });
   const { request } = makeRequest({ message: { retries: 1 }, options: { acksLate: true } });
-  expect(await gate.arrive(request)).toBe(true);
+  expect(await gate.arrive(request, true)).toBe(true);
   expect([await gate.mayStart(request), carrier]).toEqual([false, 'new worker']);
 });
 
 // A caller that sees the result may send the next call at once. Without the mark, that call would be dropped as a copy.
-test.each(['SUCCESS', 'FAILURE'])('a %s is stored only once Redis has confirmed the end mark', async (state) => {
-  const [confirmed, events] = [Promise.withResolvers<unknown>(), [] as string[]];
-  const setRunFields = async (): Promise<void> => {
-    await confirmed.promise;
-    events.push('mark');
-  };
-  const backend = { fetch: async () => ({ status: 'PENDING' }) };
-  const gate = gateOn({ setRunFields }, undefined, [], { backend, endEvents: { ended: () => undefined } });
-  const { request } = makeRequest({ options: { acksLate: true } });
-  expect(await gate.mayStart(request)).toBe(true);
-  const storing = gate.runs.store(request, { taskId: request.id, state, result: null, traceback: null }, async () => {
-    events.push('result');
-  });
-  await nextTurn();
-  confirmed.resolve(undefined);
-  await storing;
-  expect(events).toEqual(['mark', 'result']);
-});
+test.each(['SUCCESS', 'FAILURE'])(
+  "a %s that the job's end cannot store is stored only once Redis has confirmed the end mark",
+  async (state) => {
+    const [confirmed, events] = [Promise.withResolvers<unknown>(), [] as string[]];
+    const end = async (_id: string, { outcome }: JobEnding): Promise<EndResult> => {
+      await confirmed.promise;
+      events.push(outcome === undefined ? 'end' : 'mark');
+      return 'unstored';
+    };
+    const backend = {
+      fetch: async () => ({ status: 'PENDING' }),
+      metas: { writer: () => ({ flushed: () => undefined }) },
+    };
+    const ports = { backend, encode: () => ({}), endEvents: { ended: () => undefined } };
+    const gate = gateOn({ transitions: { end } }, undefined, [], ports);
+    const { request } = makeRequest({ options: { acksLate: true } });
+    expect(await gate.mayStart(request)).toBe(true);
+    const storing = gate.runs.store(request, { taskId: request.id, state, result: null, traceback: null }, async () => {
+      events.push('result');
+    });
+    await nextTurn();
+    confirmed.resolve(undefined);
+    await storing;
+    expect(events).toEqual(['mark', 'result', 'end']);
+  },
+);
