@@ -63,15 +63,20 @@ const paused = app.task(
   },
 );
 const search = app.task('search', (text: string, limit?: number | null) => inspect([text, limit]));
-const searchAgain = app.task('searchAgain', { bind: true }, (task, text: string, limit?: number) => {
+const searchAgain = app.task('searchAgain', { bind: true, maxRetries: 4 }, (task, text: string, limit?: number) => {
   const { retries } = task.request;
-  const changes = [{}, { headers: { tenant: 'a' } }, { kwargs: { text } }][retries];
+  const changes = [{}, { headers: { tenant: 'a' } }, { kwargs: { text, limit: undefined } }, {}][retries];
   if (changes !== undefined) throw task.retry({ ...changes, countdown: 0 });
   return inspect([text, limit]);
 });
 const searchLater = app.task('searchLater', { bind: true, job: true }, async (task, text: string, limit?: number) => {
   await task.waitFor('go');
   return inspect([text, limit]);
+});
+const resumable = app.job('resumable', async (task, text: string, resume_from?: object) => {
+  if (resume_from !== undefined) return [text, resume_from];
+  await task.checkpoint.save({ page: 2 });
+  throw new Error('down');
 });
 const parent = app.task('parent', { bind: true }, (task) => task.call('child', search.si('a')));
 const cached = app.task('cached', { cache: { key: 'limit:{limit}', ttl: 60 } }, (limit?: null) => inspect(limit));
@@ -174,6 +179,7 @@ test.each<[string, () => Promise<ResultBase>]>([
   ['a typed client', () => client()('search').delay('a', undefined)],
   ["a typed client's later step", () => chain(web.signature('letter'), client()('search').s(undefined)).delay()],
   ['retries', () => searchAgain.delay('a')],
+  ['retries that pass it by name', () => searchAgain.applyAsync({ kwargs: { text: 'a', limit: 5 } })],
   ["retries of a typed client's call", () => client()('searchAgain').delay('a', undefined)],
 ])('a parameter without a default gets undefined with %s', async (_, send) => {
   expect(await get(send())).toBe(NO_LIMIT);
@@ -191,6 +197,14 @@ test.each<[string, () => Promise<{ id: string }>]>([
   const resumed = await manager.resumeJob(id);
   await manager.sendToJob(resumed, 'go', 1);
   expect(await app.asyncResult(resumed).get({ timeout: 30 })).toBe(NO_LIMIT);
+});
+
+test('a resumed job gets its checkpoint in a parameter that its sender has omitted', async () => {
+  const first = await resumable.delay('a');
+  await expect(first.get({ timeout: 30 })).rejects.toThrow('down');
+  const manager = autoClose(new JobManager(app));
+  await waitUntil('the failure', async () => (await manager.getJob(first.id)).status === 'failed');
+  expect(await app.asyncResult(await manager.resumeJob(first.id)).get({ timeout: 30 })).toEqual(['a', { page: 2 }]);
 });
 
 test('a periodic task keeps its undefined in the JSON of its entry', () => {
