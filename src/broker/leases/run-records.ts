@@ -16,7 +16,7 @@ import * as reply from '../../redis/scripting/reply.ts';
 import type { RunRecord } from '../base/holder.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { splitPosition } from '../holding/position.ts';
-import { DELETE_RUN, FIND_DEAD_RUNNERS, TAKE_RUN } from './scripts.ts';
+import { END_RUNS, FIND_DEAD_RUNNERS, TAKE_RUN } from './scripts.ts';
 
 /** The content of a record's name, from which a process decides whether the record concerns it. */
 export interface RunFacts {
@@ -81,8 +81,9 @@ export class RunRecords {
     return TAKE_RUN.run(this.#redis, this.#keys, record, taker);
   }
 
-  delete(record: RunRecord): Promise<void> {
-    return DELETE_RUN.run(this.#redis, this.#keys, record);
+  /** Deletes a record that the caller has taken. Without a name, it only unlists an instance whose records have expired. */
+  async delete({ instance, name }: RunRecord): Promise<void> {
+    await END_RUNS.run(this.#redis, this.#keys, instance, [name], false);
   }
 }
 

@@ -217,11 +217,11 @@ export const REWRITE_RUN = defineScript({
   reply: reply.flag,
 });
 
-/** @returns the names of the records that another process has taken */
+/** @returns the names of the records that it has left, because another process has taken them */
 export const END_RUNS = defineScript({
   file: 'broker/leases/lua/end-runs.lua',
-  call: (keys: BrokerKeys, instance: string, names: readonly string[]) => ({
-    keys: [...recordKeys(keys, instance), keys.answers(instance)],
+  call: (keys: BrokerKeys, instance: string, names: readonly string[], leavesTaken: boolean) => ({
+    keys: [...recordKeys(keys, instance), ...(leavesTaken ? [keys.answers(instance)] : [])],
     args: [instance, ...names],
   }),
   reply: reply.list(reply.text),
@@ -240,15 +240,6 @@ export const TAKE_RUN = defineScript({
     args: [name, taker],
   }),
   reply: reply.flag,
-});
-
-export const DELETE_RUN = defineScript({
-  file: 'broker/leases/lua/delete-run.lua',
-  call: (keys: BrokerKeys, { instance, name }: RunRecord) => ({
-    keys: recordKeys(keys, instance),
-    args: [instance, name],
-  }),
-  reply: reply.ignored,
 });
 
 const EXPIRE = defineScript({

@@ -45,7 +45,7 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
   readonly #deletions = new Chunker({
     maxItems: MAX_NAMES,
     run: async (records: RunRecord[]) => {
-      const taken = await this.#deleteAll(records);
+      const taken = await this.#deleteAll(records, true);
       return records.map(({ name }) => taken.includes(name));
     },
   });
@@ -253,17 +253,18 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
   readonly #deleteCollected = (): void => {
     const records = this.#collected;
     [this.#collected, this.#timer] = [[], undefined];
-    while (records.length > 0) void this.#deleteAll(records.splice(0, MAX_NAMES));
+    // A process that has taken one of these would only find the result.
+    while (records.length > 0) void this.#deleteAll(records.splice(0, MAX_NAMES), false);
   };
 
   /** Resolves to the names of the records that another process has taken. Never rejects. */
-  async #deleteAll(records: readonly RunRecord[]): Promise<string[]> {
+  async #deleteAll(records: readonly RunRecord[], leavesTaken: boolean): Promise<string[]> {
     const { broker, channel } = this.#ports;
     const calls = Map.groupBy(records, ({ instance }) => instance)
       .entries()
       .map(([instance, own]) => {
         const names = own.map(({ name }) => name);
-        return channel.holder.retry(END_RUNS.name, () => END_RUNS.run(channel.redis, broker.keys, instance, names));
+        return channel.holder.retry(END_RUNS.name, () => END_RUNS.run(channel.redis, broker.keys, instance, names, leavesTaken));
       });
     return (await Promise.all(calls).catch(this.#warn))?.flat() ?? [];
   }

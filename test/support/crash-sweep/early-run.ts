@@ -126,7 +126,7 @@ export class EarlyRun {
     const [pays, ships, mails] = [count('pay'), count('ship'), count('mail')];
     const state = await this.#client.asyncResult(this.#id).state();
     const hasDied = this.#trace.points.at(-1) === point;
-    const mayBeLost = hasDied && this.#trace.points.includes('end-runs #1');
+    const mayBeLost = hasDied && this.#kind.run !== 'hangs' && this.#trace.points.includes('end-runs #1');
     // A worker that dies while it fails a lost task may have sent the errback already.
     const maxMails = hasDied && this.#kind.run === 'hangs' ? 2 : 1;
     const rules = {

@@ -1,12 +1,17 @@
--- Deletes a worker's own run records. A record that another process has taken is left to that process. Safe to repeat.
+-- Deletes run records, and unlists their instance if it has none left. Safe to repeat.
 --
--- KEYS  1 runners, 2 expiry, 3 run-records, 4 answers    ARGV  1 the records' instance, 2... their names
--- Returns the names of the records that were taken.
+-- KEYS  1 runners, 2 expiry, 3 run-records, and to leave the records that another process has taken: 4 answers
+-- ARGV  1 the records' instance, 2... their names
+-- Returns the names of the records that it has left.
 
 --- @include "broker/lua/run-records.lua"
 
-local names, own, taken = { unpack(ARGV, 2) }, {}, {}
+local names, taken = { unpack(ARGV, 2) }, {}
 
-for i, taker in ipairs(takers_of(KEYS[4], names)) do table.insert(taker and taken or own, names[i]) end
-if #own > 0 then delete_runs(KEYS[1], KEYS[2], KEYS[3], ARGV[1], unpack(own)) end
+if KEYS[4] then
+  local own = {}
+  for i, taker in ipairs(takers_of(KEYS[4], names)) do table.insert(taker and taken or own, names[i]) end
+  names = own
+end
+if #names > 0 then delete_runs(KEYS[1], KEYS[2], KEYS[3], ARGV[1], unpack(names)) end
 return taken

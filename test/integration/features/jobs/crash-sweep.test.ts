@@ -57,7 +57,7 @@ async function hasOneEnd(_: string, kind: EarlyKind): Promise<void> {
   const { points, missed, faults } = await sweep((database) => new EarlyRun(kind, database), databases);
   expect(faults).toEqual([]);
   const deletion = kind.run === 'succeeds' && kind.isPart !== true ? 'push #1' : 'end-runs #1';
-  const expected = kind.run === 'hangs' ? ['take-run #1', 'delete-run #1'] : ['fetch #1', deletion];
+  const expected = kind.run === 'hangs' ? ['take-run #1', deletion] : ['fetch #1', deletion];
   expect(points.filter((point) => !missed.includes(point))).toEqual(expect.arrayContaining(expected));
 }
 
