@@ -3,6 +3,7 @@
  * concurrent calls. New items accumulate while calls are in flight, so chunks grow with the load, and an idle system
  * has no added delay.
  */
+import { transient } from '../values/transient.ts';
 
 export interface ChunkerOptions<Item, Result> {
   readonly maxItems: number;
@@ -52,7 +53,7 @@ export class Chunker<Item, Result> {
     return new Promise<Result>((resolve, reject) => {
       const { weigh, startAtBytes = Infinity } = this.#options;
       const bytes = weigh?.(item) ?? 0;
-      this.#waiting.push({ item, bytes, resolve, reject });
+      this.#waiting.push(transient({ item, bytes, resolve, reject }));
       this.#waitingBytes += bytes;
       if (this.#waitingBytes >= startAtBytes && this.#inFlight < this.#maxInFlight)
         void this.#runChunk(this.#nextChunk(), true);
