@@ -40,6 +40,8 @@ export function checkOptions(given: ArrayLike<unknown>, at = 0, advice = ONE_OBJ
 export function checkNames(method: string, given: ArrayLike<unknown>, names: readonly string[], at = 0): void {
   const options = given[at];
   if ((options === undefined && given.length <= at + 1) || isIteration(given, at)) return;
+  const isOneObject = given.length <= at + 1 && isPlainObject(options);
+  if (isOneObject && Object.keys(options).every((name) => names.includes(name))) return;
   const advice = `the options of ${method}() are one object with ${names.join(', ')}`;
   checkOptions(given, at, advice);
   for (const [name, value] of Object.entries(options ?? {}))

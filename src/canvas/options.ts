@@ -1,4 +1,5 @@
 /** Merges a signature's options with the options of a later call. Both use the wire names (snake_case). */
+import { setOwn } from '../protocol/values/own-property.ts';
 import type { WireOptions } from '../tasks/options/send-options.ts';
 import { listOf } from '../util/values/objects.ts';
 
@@ -22,10 +23,8 @@ export function mergeOptions(own: WireOptions, given: WireOptions): WireOptions 
 }
 
 export function withoutNulls(options: WireOptions): WireOptions {
-  for (const name of Object.keys(options)) {
-    if (options[name] === null || options[name] === undefined) {
-      return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== null && value !== undefined));
-    }
-  }
-  return options;
+  const set: WireOptions = {};
+  for (const name of Object.keys(options))
+    if (options[name] !== null && options[name] !== undefined) setOwn(set, name, options[name]);
+  return set;
 }

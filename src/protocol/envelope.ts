@@ -19,6 +19,8 @@ const MAX_DEPTH = 100;
 export interface Envelope {
   /** The payload, in the encoding named by `properties.body_encoding`. */
   body: string;
+  /** Set by the code that has just encoded the body. Searching it for characters to escape would take 4 % of a send. */
+  readonly isOwnBase64?: true;
   /** MIME type of the payload. Null means raw bytes. */
   contentType: string | null;
   /** Character set of the payload, or `binary`. */
@@ -75,22 +77,22 @@ export function toEnvelope(message: unknown): Envelope {
  * @throws EncodeError if a header or property cannot be serialized, or is too deep for a worker.
  */
 export function encodeEnvelope(envelope: Envelope): string {
-  const text = dumps({
-    body: envelope.body,
+  const rest = dumps({
     'content-encoding': envelope.contentEncoding,
     'content-type': envelope.contentType,
     headers: envelope.headers,
     properties: envelope.properties,
   });
   try {
-    checkEnvelopeDepth(text);
+    checkEnvelopeDepth(rest);
   } catch (cause) {
     throw new EncodeError(
       `a header, a stamp or a job's metadata is nested more than ${MAX_DEPTH - 2} levels deep, which no worker reads. Pass it as an argument`,
       { cause },
     );
   }
-  return text;
+  const body = envelope.isOwnBase64 ? `"${envelope.body}"` : dumps(envelope.body);
+  return `{"body": ${body}, ${rest.slice(1)}`;
 }
 
 /**
