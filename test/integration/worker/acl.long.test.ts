@@ -178,10 +178,8 @@ describe.each([
     await beat.tick();
     now += 3_600_000;
     await beat.tick();
-    expect([await keysLike('celeriac:run-records:*'), await keysLike('celeriac:beats:entry:*')]).toEqual([
-      [],
-      [expect.any(String)],
-    ]);
+    await until('no record', async () => (await keysLike('celeriac:run-records:*')).length === 0);
+    expect(await keysLike('celeriac:beats:entry:*')).toEqual([expect.any(String)]);
     expect(await refusals()).toEqual([]);
   });
 });
