@@ -62,12 +62,15 @@ export interface UnackedOptions {
 const MAX_CHUNK = 500;
 const MAX_CHUNK_CHARACTERS = 4_194_304;
 
+/** The name is '' if the message becomes no run record. */
+type Ack = readonly [field: string, recordName: string];
+
 export class Unacked implements Holder {
   readonly instance: string;
   readonly #options: UnackedOptions;
   readonly bodies = new ParkedBodies();
   readonly #calls: IdempotentCalls;
-  readonly #acks = new Chunker({ maxItems: MAX_CHUNK, run: (fields: string[]) => this.#ackAll(fields) });
+  readonly #acks = new Chunker({ maxItems: MAX_CHUNK, run: (acks: Ack[]) => this.#ackAll(acks) });
   readonly #parkings = new Chunker({ maxItems: MAX_CHUNK, run: (parkings: ParkRequest[]) => this.#parkAll(parkings) });
   readonly #suspensions = new Chunker({
     maxItems: MAX_CHUNK,
@@ -75,8 +78,6 @@ export class Unacked implements Holder {
     weigh: ({ size }: SuspendRequest & { readonly size: number }) => size,
     run: (suspensions) => this.#suspendAll(suspensions),
   });
-  /** The names of the run records that the waiting acks write, by field. */
-  readonly #recordNames = new Map<string, string>();
   #lastAck = Promise.resolve(true);
   #parking = 0;
   #claimed = 0;
@@ -101,10 +102,8 @@ export class Unacked implements Holder {
   }
 
   /** Acknowledges a message by deleting it from `unacked`. */
-  ack(field: string, recordName?: string): Promise<boolean> {
-    if (recordName !== undefined) this.#recordNames.set(field, recordName);
-    this.#lastAck = this.#acks.add(field);
-    return this.#lastAck;
+  ack(field: string, recordName = ''): Promise<boolean> {
+    return (this.#lastAck = this.#acks.add([field, recordName]));
   }
 
   /** Resolves when the latest ack so far has succeeded or failed. */
@@ -112,9 +111,9 @@ export class Unacked implements Holder {
     return this.#lastAck.catch(() => undefined);
   }
 
-  async #ackAll(fields: string[]): Promise<boolean[]> {
-    const names = this.#recordNames.size === 0 ? undefined : fields.map((field) => this.#recordNames.get(field) ?? '');
-    if (names !== undefined) for (const field of fields) this.#recordNames.delete(field);
+  async #ackAll(acks: Ack[]): Promise<boolean[]> {
+    const fields = acks.map(([field]) => field);
+    const names = acks.some(([, name]) => name !== '') ? acks.map(([, name]) => name) : undefined;
     return this.#ended(fields, await this.#calls.run(ACK, this.instance, fields, names));
   }
 

@@ -264,7 +264,9 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
       .entries()
       .map(([instance, own]) => {
         const names = own.map(({ name }) => name);
-        return channel.holder.retry(END_RUNS.name, () => END_RUNS.run(channel.redis, broker.keys, instance, names, leavesTaken));
+        return channel.holder.retry(END_RUNS.name, () =>
+          END_RUNS.run(channel.redis, broker.keys, instance, names, leavesTaken),
+        );
       });
     return (await Promise.all(calls).catch(this.#warn))?.flat() ?? [];
   }
