@@ -51,6 +51,18 @@ export class UnfinishedTasks {
     await Promise.all([this.requeue(waiting.filter((request) => !isForgotten(request))), ...ending]);
   }
 
+  /** Resolves to true if a run with the option `handOver` may stop, so that its message is requeued. */
+  async mayHandOver(request: Request): Promise<boolean> {
+    const { features, logger } = this.#options;
+    for (const feature of features.with('handOverObstacle')) {
+      const why = await feature.handOverObstacle?.(request);
+      if (why === undefined) continue;
+      logger.warn(`Task ${request.name}[${request.id}] is not handed over, because ${why}`, request.logFields);
+      return false;
+    }
+    return true;
+  }
+
   /**
    * Aborts running tasks and ignores their outcomes. Those that were acknowledged early fail, or are revoked after a terminate.
    *

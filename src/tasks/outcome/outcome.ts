@@ -89,6 +89,8 @@ export interface RejectedOutcome extends Trail {
   /** The reason to log, or null if none was given. */
   readonly reason: string | null;
   readonly requeue: boolean;
+  /** Set if a job has stopped for its worker's shutdown (the option `handOver`). @internal */
+  readonly isHandOver?: true;
   readonly runtimeSeconds: number;
 }
 

@@ -176,11 +176,19 @@ export class Reject extends TaskPredicate {
   }
 }
 
-/** Thrown by `task.pausePoint()` to pause a job. When resumed, the job continues under a new id. */
+/**
+ * Thrown by a step, a list or `task.pausePoint()` to pause a job. When resumed, the job continues under a new id. With the
+ * option `handOver`, it is also thrown at a shutdown, and the job then continues by itself.
+ */
 export class Pause extends TaskPredicate {
   constructor() {
     super('CELERIAC_PAUSE', 'the job is paused');
   }
+}
+
+/** Creates the error that ends a run whose job another worker will continue. */
+export function handOver(): Pause {
+  return Object.assign(new Pause(), { isHandOver: true });
 }
 
 /**

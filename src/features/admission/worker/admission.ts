@@ -51,6 +51,10 @@ export class Admission implements WorkerFeature, Resources {
     return false;
   }
 
+  handOverObstacle(request: Request): string | undefined {
+    return this.limits?.losesTurn(request) === true ? 'it would lose its turn at a limit without keepOrder' : undefined;
+  }
+
   mayEnd(request: Request): GateResult {
     return this.debounce.mayEnd(request);
   }

@@ -128,6 +128,14 @@ export class LimitGate {
     return this.waitLists.permits.releaseAndWait(permit, { hasRun: true, comesAgain: true, queue: next.queue });
   }
 
+  /** Returns true if the request has a permit that would let another task start in its place once it is requeued. */
+  losesTurn(request: Request): boolean {
+    if (!request.delivery.permit) return false;
+    return (
+      !this.#keepsOrder(request) || this.#rulesOf(request).some((rule) => rule.limitsConcurrency && !rule.keepsOrder)
+    );
+  }
+
   /** Postpones the rate limit of the request's task, or else of its queue. Returns false if neither applies to it. */
   async postpone(request: Request, seconds: number): Promise<boolean> {
     const keys = this.#readKeys(request, this.#rulesOf(request));

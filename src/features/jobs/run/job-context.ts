@@ -23,6 +23,7 @@ export interface JobContextPorts {
   readonly isJobTask: boolean;
   /** Called before a check that the handler makes itself. */
   readonly beforeCheck: () => void;
+  readonly isHandOverDue: () => false | Promise<boolean>;
   /** Called when the run learns of a pause request. Its handler may then return a partial result. */
   readonly onPauseAsked: () => void;
   readonly saveProgress: (data: ProgressData) => Promise<void>;
@@ -58,10 +59,10 @@ export class JobContext {
 
   /**
    * Returns true if a pause was requested: `job:pause:<id>` is set, or an older Python job manager wrote `paused: true`
-   * to `job_meta:<id>`.
+   * to `job_meta:<id>`. A hand-over counts as one too.
    */
   async isPauseAsked(): Promise<boolean> {
-    const isAsked = await this.#readPauseRequest();
+    const isAsked = (await this.#readPauseRequest()) || (await this.#ports.isHandOverDue());
     this.hasSeenPause = isAsked;
     if (isAsked) this.#ports.onPauseAsked();
     return isAsked;

@@ -72,6 +72,7 @@ export function childRuntime({ app, features, logger, calls, runOf }: ChildRunti
       void calls.make({ verb: 'wait', run: Number(run), change }).catch(() => undefined),
     hasRoom: async (run) => (await calls.make({ verb: 'room', run: Number(run) })) === true,
     mayReplace: async (run) => (await calls.make({ verb: 'replace', run: Number(run) })) === true,
+    mayHandOver: async (run) => (await calls.make({ verb: 'hand over', run: Number(run) })) === true,
     sendEvent: async (type, fields) => {
       await calls.make({ verb: 'event', type }, dumps(fields));
     },

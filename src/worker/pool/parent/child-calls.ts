@@ -82,6 +82,10 @@ export class ChildCalls {
         const request = this.#options.requestOf(call.run);
         return request !== undefined && runtime.hasRoom?.(request);
       }
+      case 'hand over': {
+        const request = this.#options.requestOf(call.run);
+        return request !== undefined && runtime.mayHandOver?.(request);
+      }
       case 'replace': {
         const request = this.#options.requestOf(call.run);
         if (request === undefined || (await runtime.mayReplace?.(request)) === false) return false;

@@ -67,6 +67,17 @@ describe.each(['async', 'prefork', ...(isReleaseRun ? ['solo', 'threads'] : [])]
     expect(await finish(ids)).toEqual(ids.map(() => ROWS));
   }, 120_000);
 
+  test('TERM hands a job over after its running step or item, and runs its finally', async () => {
+    const names = some('list, handed over', 'steps, handed over', 'own loop, handed over');
+    const worker = await start(names.length);
+    const ids = await Promise.all(names.map(begin));
+    worker.child.kill('SIGTERM');
+    await untilSaved(ids[0] as string, 1);
+    await release(ids);
+    expect(await worker.ended).toBe(0);
+    expect(await finish(ids)).toEqual(ids.map(() => ['0', '1', '2', 'finally', '3', '4', '5', 'finally']));
+  }, 120_000);
+
   test('a cold stop lets the running step or item finish, starts no other, and repeats none', async () => {
     const names = some('list', 'cursor', 'steps', 'steps beside a wait');
     const worker = await start(names.length + Number(pool !== 'solo'));

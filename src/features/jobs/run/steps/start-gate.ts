@@ -1,4 +1,4 @@
-/** Each step and item passes this gate before its work begins. It needs a slot, a cold shutdown closes it, and a test can pause the job there. */
+/** Each step and item passes this gate before its work begins. It needs a slot, a hand-over or cold shutdown closes it, and a test can pause the job there. */
 import { once } from 'node:events';
 import { partsOf, type TaskContext, type TaskRuntime } from '../../../../tasks/context/context.ts';
 import { isInHook } from '../../../../tasks/context/write-guard.ts';
@@ -15,6 +15,9 @@ export class StartGate implements Shutdown {
   readonly #pausePoint: () => Promise<void>;
   /** Set once the gate is closed. It resolves when the run is aborted. */
   #aborted: Promise<unknown> | undefined;
+  #asking: Promise<boolean> | undefined;
+  /** Undefined until the stopping worker has been asked. Once it is true, the run has been told to pause. */
+  isHandingOver: boolean | undefined;
 
   constructor(task: TaskContext, waits: OpenWaits, pausePoint: () => Promise<void>) {
     this.#task = task;
@@ -31,6 +34,22 @@ export class StartGate implements Shutdown {
     return this.#aborted !== undefined;
   }
 
+  get #mayHandOver(): boolean {
+    const task = this.#task;
+    if (!this.hasBegun || this.isHandingOver === false || isInHook(task)) return false;
+    return partsOf(task).task.options.handOver === true && this.#run !== undefined;
+  }
+
+  /** A hand-over reaches the handler as a request to pause. */
+  isHandOverDue(): false | Promise<boolean> {
+    return this.#mayHandOver && (this.#asking ??= this.#askWorker());
+  }
+
+  async #askWorker(): Promise<boolean> {
+    const answer = await this.#runtime.mayHandOver?.(this.#run).catch(() => false);
+    return (this.isHandingOver = answer === true);
+  }
+
   /**
    * Returns undefined if the work may begin at once.
    * @param point - the name of a step, or the path of an item
@@ -38,6 +57,7 @@ export class StartGate implements Shutdown {
   pass(point: string, activity: Activity): Promise<void> | undefined {
     if (this.isCold && !isInHook(this.#task)) return this.#hold(activity);
     if (this.#runtime.pausesAt?.(point) === true) return this.#pausePoint();
+    if (this.#mayHandOver) return this.#pausePoint().then(() => this.pass(point, activity));
     return this.#runtime.reclaimSlot?.(this.#run, 'step')?.then(() => this.pass(point, activity));
   }
 

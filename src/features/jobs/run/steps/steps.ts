@@ -7,7 +7,7 @@ import { findCurrentTask, runAsCurrent, partsOf } from '../../../../tasks/contex
 import { cutReason, untilCut } from '../../../../tasks/context/cut.ts';
 import { returnedIn } from '../../../../tasks/context/returned.ts';
 import { isInHook, isLate } from '../../../../tasks/context/write-guard.ts';
-import { describeReason, isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
+import { describeReason, handOver, isPause, isRetry, isSuspension } from '../../../../tasks/outcome/predicates.ts';
 import type { Activity } from '../tree/activity.ts';
 import { Block, isSoftLimit, type Location } from '../tree/block.ts';
 import type { LoopSite, LoopStore } from '../lists/item-loop.ts';
@@ -276,11 +276,15 @@ export class Steps {
     this.#waits.stopSuspending();
     const saving = this.#ports.beforeDrain(isSuspension(error));
     await this.#root.activity.drain(isSuspension(error) ? 'suspended' : 'thrown', { awaitsLoops });
-    await this.#runner.forget(exitOf({ ...end, isStopped: isStopped() }).forgets, error).catch((cause: unknown) => {
-      logger.warn('the next run may throw the errors of failed steps again', { error: cause });
-    });
+    const isHandOver = isPause(error) && this.gate.isHandingOver === true;
+    await this.#runner
+      .forget(exitOf({ ...end, isStopped: isStopped() || isHandOver }).forgets, error)
+      .catch((cause: unknown) => {
+        logger.warn('the next run may throw the errors of failed steps again', { error: cause });
+      });
     this.#waits.close();
     await saving;
+    if (isHandOver) return handOver();
     return isSuspension(error) ? this.#waits.suspension() : error;
   }
 
