@@ -70,7 +70,8 @@ export function childRuntime({ app, features, logger, calls, runOf }: ChildRunti
     },
     countResultWait: (run, change) =>
       void calls.make({ verb: 'wait', run: Number(run), change }).catch(() => undefined),
-    hasRoom: async (run) => (await calls.make({ verb: 'room', run: Number(run) })) === true,
+    hasRoom: async (run, retry) =>
+      (await calls.make({ verb: 'room', run: Number(run), ...(retry && { retry }) })) === true,
     mayReplace: async (run) => (await calls.make({ verb: 'replace', run: Number(run) })) === true,
     mayHandOver: async (run) => (await calls.make({ verb: 'hand over', run: Number(run) })) === true,
     sendEvent: async (type, fields) => {

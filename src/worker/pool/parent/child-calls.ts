@@ -80,7 +80,7 @@ export class ChildCalls {
       }
       case 'room': {
         const request = this.#options.requestOf(call.run);
-        return request !== undefined && runtime.hasRoom?.(request);
+        return request !== undefined && runtime.hasRoom?.(request, call.retry);
       }
       case 'hand over': {
         const request = this.#options.requestOf(call.run);

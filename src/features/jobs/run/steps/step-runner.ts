@@ -2,6 +2,7 @@
 import { IllegalStateError, TimeoutError } from '../../../../errors.ts';
 import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import { isPause, isRetry } from '../../../../tasks/outcome/predicates.ts';
+import { pause } from '../../../../util/async/sleep.ts';
 import { endOfTurn } from '../../../../util/async/turns.ts';
 import type { Rank } from '../../store/format/journal-fields.ts';
 import type { Journal } from '../journal/journal.ts';
@@ -23,6 +24,8 @@ import type { StepSite } from './step-record.ts';
 
 /** Begins the name of the point at which a test pauses its job for a call. */
 export const CALL_POINT = 'call ';
+/** How often a step that waits in its slot looks for a pause or a hand-over. */
+const STOP_CHECK_MS = 500;
 
 export interface StepRunnerPorts {
   readonly task: TaskContext;
@@ -178,18 +181,35 @@ export class StepRunner {
       await gate.pass(`${CALL_POINT}${index + 1} of "${name}"`, activity);
   }
 
-  /** Waits until the next attempt of a step is due, if one has failed. That is a wait like a sleep. */
-  async #awaitRetry({ name, activity, obstacle }: StepStart): Promise<void> {
-    const { task, journal, waits } = this.#parts;
-    const note = journal.notes('retry').get(name);
-    if (note === undefined) return;
+  /** Waits until the next attempt of a step is due, if one has failed. Unless the run keeps its slot, that is a wait like a sleep. */
+  async #awaitRetry(start: StepStart): Promise<void> {
+    const { task, journal, waits, pausePoint } = this.#parts;
+    const { name, activity, obstacle, gate } = start;
+    const untilMs = journal.notes('retry').get(name)?.atMs;
+    if (untilMs === undefined) return;
     activity.onAbandon = undefined;
+    const keepsSlot = await this.#keepsSlot(start, untilMs - Date.now());
+    while (Date.now() < untilMs && !task.isCapturing && !gate.isCold) {
+      throwIfDefined(obstacle());
+      await pausePoint();
+      if (!keepsSlot) break;
+      // The step counts as work meanwhile, so it is neither suspended nor abandoned.
+      await pause(Math.min(Math.max(0, untilMs - Date.now()), STOP_CHECK_MS), task.signal);
+    }
     // Attempts without a delay must not block the worker.
-    if (task.isCapturing || Date.now() >= note.atMs) await endOfTurn();
-    else await waits.wait(activity, { name, kind: 'sleep', untilMs: note.atMs, isRetry: true });
-    const reason = obstacle();
-    if (reason !== undefined) throw reason as unknown;
+    if (task.isCapturing || Date.now() >= untilMs) await endOfTurn();
+    else await waits.wait(activity, { name, kind: 'sleep', untilMs, isRetry: true });
+    throwIfDefined(obstacle());
     task.throwIfAborted();
+  }
+
+  async #keepsSlot({ name, activity }: StepStart, delayMs: number): Promise<boolean> {
+    const { task, journal, waits } = this.#parts;
+    const { runtime, run } = partsOf(task);
+    // Endless retries must not hold up an error or a snooze beside them.
+    if (delayMs <= 0 || run === undefined || waits.staysInMemory || activity.isDraining) return false;
+    const attemptMs = (journal.stepOf(name)?.duration ?? 0) * 1000;
+    return (await runtime.hasRoom?.(run, { delayMs, attemptMs }).catch(() => false)) === true;
   }
 
   /** Returns an error if the stored data under this name belongs to another step. */
@@ -208,4 +228,8 @@ export class StepRunner {
       );
     return work.kind === 'call' ? children.mismatch(work) : undefined;
   }
+}
+
+function throwIfDefined(reason: unknown): void {
+  if (reason !== undefined) throw reason as unknown;
 }

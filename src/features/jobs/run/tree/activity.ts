@@ -37,6 +37,7 @@ export class Activity {
   /** True if a step beside this one has ended since it started, so it may have lost a race. */
   #hasLostRace = false;
   #awaitsAll = false;
+  #isDraining = false;
 
   private constructor(kind: ActivityKind, name: string, tree: Tree, parent?: Activity) {
     this.kind = kind;
@@ -64,6 +65,11 @@ export class Activity {
   /** True if only waits are left below this node, and its code awaits at least one. */
   get isWaiting(): boolean {
     return this.#state === 'waiting';
+  }
+
+  /** True if code around this node has stopped, and only waits for the work that has begun. */
+  get isDraining(): boolean {
+    return this.#isDraining || this.#parent?.isDraining === true;
   }
 
   /** True if something else runs beside this node, or beside a step around it, within the same item. */
@@ -157,7 +163,9 @@ export class Activity {
 
   /** Waits until the nodes below this one have ended or only wait, and abandons the latter. */
   async drain(reason: AbandonReason, { awaitsLoops }: { readonly awaitsLoops: boolean }): Promise<void> {
+    this.#isDraining = true;
     await this.#until(() => !this.#hasWork(awaitsLoops));
+    this.#isDraining = false;
     const idle = [...this.#children].filter((child) => child.#state !== 'busy');
     await Promise.all(idle.map((child) => child.#abandon(reason)));
   }
