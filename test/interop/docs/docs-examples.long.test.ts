@@ -69,7 +69,7 @@ test('the TypeScript and JavaScript examples in the docs compile', () => {
 
 test('the examples in the docs run and print what their comments say', async () => {
   const scripts = modules.filter((example) => !isTest(example) && !isTracing(example));
-  const definitions = scripts.filter(({ code }) => /\bapp\.(?:task|batch)\(/.test(code));
+  const definitions = scripts.filter(({ code }) => /\bapp\.(?:task|job|batch)\(/.test(code));
   const imports = definitions.map(({ file }) => `import './${relative(folder, file)}';`);
   writeFileSync(join(folder, 'all.ts'), [...imports, "export { app } from './readme/tasks.ts';"].join('\n'));
   writeFileSync(join(folder, 'scripts.json'), JSON.stringify(scripts));
