@@ -78,6 +78,7 @@ export const WITHOUT_REPLACEMENT: Readonly<Record<string, Kind>> = {
   'a job that snoozes': call('snoozes'),
   'a job that waits for a value': { ...call('waits'), act: approve },
   'a job that calls a child': call('calls', ['pay', 'pack', 'ship']),
+  'a job that is suspended for its child': call('calls with a resource', ['pay', 'pack', 'ship']),
   'a job that is paused and resumed': { ...call('is paused'), act: resume },
   'a chain of jobs': {
     send: (app, id) => chain(oneStep(app, 'pay', `${id}-1`), oneStep(app, 'ship', id)).applyAsync(),

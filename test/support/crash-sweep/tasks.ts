@@ -99,6 +99,11 @@ export function defineTasks(app: Celeriac, probe: Probe): void {
   payAndShip('snoozes', (task) => task.request.eta === null && task.snooze(DELAY_SECONDS));
   payAndShip('waits', async (task) => expectValue(await task.waitFor('approval'), true));
   payAndShip('calls', async (task) => expectValue(await task.call('child', oneStep(app, 'pack')), RESULT));
+  // A run with a resource does not lend the worker's only slot.
+  payAndShip('calls with a resource', async (task) => {
+    await task.resource({ open: () => null });
+    expectValue(await task.call('child', oneStep(app, 'pack')), RESULT);
+  });
   payAndShip('is paused', (task) => task.step('pause', () => probe.pauseOnce(task.request.id)));
 
   app.task('replaced by itself', options, async (task, name: string = 'pay') => {
