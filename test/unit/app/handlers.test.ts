@@ -82,7 +82,7 @@ test('a ResumableTask cannot save its progress beside a list, unless that is in 
     }
   }
   const task = app().task('phases', new Phases());
-  expect(String((await runTask(task, { args: [false] })).error)).toMatch(/saveProgressCheckpoint.*into a step/u);
+  expect(String((await runTask(task, { args: [false] })).error)).toMatch(/saveProgressCheckpoint.*task\.each/u);
   expect(done).toEqual([]);
   expect((await runTask(task, { args: [true] })).checkpoint).toMatchObject({ current: 2 });
   expect(done).toEqual(['a', 'b', 'c']);
