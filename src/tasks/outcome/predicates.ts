@@ -6,7 +6,6 @@
 import { CeleriacError, shareErrorClasses } from '../../errors.ts';
 import { etaOf, type Waits } from '../../protocol/waits.ts';
 import { readSafely } from './failure.ts';
-import type { WithPlainTimes, TemporalDuration, TemporalInstant } from '../../util/values/temporal.ts';
 
 export abstract class TaskPredicate extends CeleriacError {}
 
@@ -25,7 +24,7 @@ export interface RetryPlan {
   /** The `undefined` arguments, which JSON from a child process would lose. @internal */
   readonly omitted?: readonly (number | string)[];
   /** Send options that override those of the current message. */
-  readonly options: WithPlainTimes<RetryMessageOptions>;
+  readonly options: RetryMessageOptions;
   /** Set if the task has said what becomes of its checkpoint and steps. */
   readonly checkpoint?: 'keep' | 'clear';
   /** Set if the task has called `task.snooze()`. */
@@ -55,7 +54,7 @@ export interface RetryMessageOptions {
   /** Message priority. On Redis, 0 is the highest. */
   readonly priority?: number;
   /** Discard the retry if it has not started within this many seconds or by this time. */
-  readonly expires?: number | TemporalDuration | Date | TemporalInstant | string;
+  readonly expires?: number | Date | string;
   /** Hard time limit in seconds. Null removes the message's limit, so that the task's or the worker's applies. */
   readonly timeLimit?: number | null;
   /** Soft time limit in seconds. Null removes the message's limit, so that the task's or the worker's applies. */
