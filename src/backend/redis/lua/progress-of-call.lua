@@ -12,20 +12,22 @@ local function prefix_of(call) return OTHERS .. call .. ':' end
 
 local function is_under(prefix, field)
   if prefix ~= FRONT then return field:sub(1, #prefix) == prefix end
-  return field ~= OWNER and field:sub(1, #OTHERS) ~= OTHERS
+  return field ~= OWNER and field:find(OTHERS, 1, true) ~= 1
 end
 
+-- Returns the fields with this prefix, and whether another call has fields too.
 local function fields_under(hash, prefix)
-  local fields = {}
+  local fields, has_others = {}, false
   for _, field in ipairs(redis.call('HKEYS', hash)) do
-    if is_under(prefix, field) then fields[#fields + 1] = field end
+    if is_under(prefix, field) then fields[#fields + 1] = field
+    elseif field ~= OWNER then has_others = true end
   end
-  return fields
+  return fields, has_others
 end
 
--- Returns the prefix of the call's fields, and the call that is in front.
-local function locate_progress(hash, call)
-  local owner = redis.call('HGET', hash, OWNER)
+-- Returns the prefix of the call's fields, and the call that is in front. The caller may have read that already.
+local function locate_progress(hash, call, owner)
+  if owner == nil then owner = redis.call('HGET', hash, OWNER) end
   if call == '' or owner == call then return FRONT, owner end
   if not owner and redis.call('HEXISTS', hash, prefix_of(call)) == 0 then return FRONT, owner end
   return prefix_of(call), owner
@@ -43,8 +45,14 @@ local function extend_progress(key, hash, seconds)
   if redis.call('TTL', key) ~= -1 and redis.call('TTL', hash) ~= -1 then keep_progress(key, hash, seconds) end
 end
 
+-- Returns true if it has deleted both keys.
 local function clear_progress(key, hash, prefix)
-  call_in_chunks('HDEL', hash, fields_under(hash, prefix))
+  local fields, has_others = fields_under(hash, prefix)
+  if prefix == FRONT and not has_others then
+    redis.call('DEL', key, hash)
+    return true
+  end
+  call_in_chunks('HDEL', hash, fields)
   if prefix ~= FRONT then return end
   redis.call('DEL', key)
   redis.call('HDEL', hash, OWNER)

@@ -20,7 +20,7 @@ local first_name, first_dropped, first_set, last_arg
 local function has(switch) return switches:find(switch, 1, true) end
 
 local function move_fields(from, to)
-  for _, field in ipairs(fields_under(hash, from)) do
+  for _, field in ipairs((fields_under(hash, from))) do
     redis.call('HSET', hash, to .. field:sub(#from + 1), redis.call('HGET', hash, field))
     redis.call('HDEL', hash, field)
   end
@@ -70,24 +70,27 @@ local function pick(prefix)
   return found
 end
 
-local function write(prefix)
+-- `version` is nil unless the stored one has been read.
+local function write(prefix, owner, version)
   for i = first_name, first_dropped - 1 do
     if redis.call('HEXISTS', hash, prefix .. ARGV[i]) == 1 then return end
   end
-  local version = has('v') and redis.call('HGET', hash, prefix .. ARGV[first_set])
+  if version == nil then version = has('v') and redis.call('HGET', hash, prefix .. ARGV[first_set]) end
   if version and (tonumber(version) or 0) > tonumber(ARGV[first_set + 1]) then return { ARGV[first_set], version } end
   local checkpoint, dropped, set = ARGV[first_name - 1], {}, {}
   if prefix ~= FRONT then redis.call(has('k') and 'HSETNX' or 'HSET', hash, prefix, checkpoint)
   else
     redis.call(has('k') and 'SETNX' or 'SET', key, checkpoint)
-    if call ~= '' then set = { OWNER, call } end
+    if call ~= '' and call ~= owner then set = { OWNER, call } end
   end
   for i = first_dropped, first_set - 1 do dropped[#dropped + 1] = prefix .. ARGV[i] end
-  for i = first_set, last_arg, 2 do
-    set[#set + 1] = prefix .. ARGV[i]
-    set[#set + 1] = ARGV[i + 1]
+  -- The write of a step is short and needs no prefixes, so it spares the list.
+  if prefix == FRONT and not set[1] and last_arg > first_set and last_arg < first_set + 100 then
+    redis.call('HSET', hash, unpack(ARGV, first_set, last_arg))
+  else
+    for i = first_set, last_arg, 2 do set[#set + 1], set[#set + 2] = prefix .. ARGV[i], ARGV[i + 1] end
+    call_in_chunks('HSET', hash, set)
   end
-  call_in_chunks('HSET', hash, set)
   call_in_chunks('HDEL', hash, dropped)
   if kept_with == hash or redis.call('TTL', kept_with) ~= -1 then keep_progress(key, hash, seconds) end
 end
@@ -95,12 +98,15 @@ end
 -- Returns the fields and the checkpoint for the reply, if it has any.
 local function apply(action)
   if action == 'extend' then return extend_progress(key, hash, seconds) end
-  local prefix, owner = locate_progress(hash, call)
+  local front, version
+  if action == 'write' and has('v') then front, version = unpack(redis.call('HMGET', hash, OWNER, ARGV[first_set])) end
+  local prefix, owner = locate_progress(hash, call, front)
+  if prefix ~= FRONT then version = nil end
   if prefix ~= FRONT and has('f') then
     move_to_front(owner)
     prefix = FRONT
   end
-  if action == 'write' then return write(prefix) end
+  if action == 'write' then return write(prefix, owner, version) end
   if action == 'read' then return read(prefix) end
   if action == 'pick' then return pick(prefix) end
   if action == 'clear' then clear_progress(key, hash, prefix)

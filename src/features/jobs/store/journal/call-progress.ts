@@ -39,6 +39,7 @@ export interface WriteOptions
 export class Progress {
   readonly #ports: ProgressPorts;
   #isUsed = false;
+  #flags: string[] | undefined;
   #location: Location | undefined;
   /** The number of accesses that wait for the location. */
   #locating = 0;
@@ -140,7 +141,7 @@ export class Progress {
   /** The signs of a pause or cancel: the flag, and the meta of an older Python manager, which may ask for a pause. */
   get #pauseFlags(): string[] {
     const { id, keys } = this.#ports;
-    return [keys.pause(id), keys.legacyMeta(id)];
+    return (this.#flags ??= [keys.pause(id), keys.legacyMeta(id)]);
   }
 
   /** Each `await` is costly in a run, so only the first accesses wait for the store and the call. None overtakes those. */

@@ -22,19 +22,21 @@ local kept, released = {}, {}
 
 -- Returns the number of fields that it has gone through.
 local function end_progress(record, checkpoint, results, status, seconds, call)
-  redis.call('EXPIRE', checkpoint, seconds)
-  redis.call('EXPIRE', results, seconds)
+  local fields, is_gone = 0, false
   -- A failed job keeps its progress, because it can be resumed from there.
-  if status == 'failed' then
-    redis.pcall('HSET', record, 'had_progress', '1')
-    return 0
-  end
-  local fields = tonumber(redis.pcall('HLEN', results))
-  if status == 'completed' then
+  if status == 'failed' then redis.pcall('HSET', record, 'had_progress', '1')
+  else fields = tonumber(redis.pcall('HLEN', results)) end
+  if status == 'cancelled' then is_gone = redis.call('DEL', checkpoint, results)
+  -- Without a number of fields, the key is another program's.
+  elseif status == 'completed' and fields then
     local prefix = locate_progress(results, call)
     keep_steps(record, results, prefix)
-    clear_progress(checkpoint, results, prefix)
-  else redis.call('DEL', checkpoint, results) end
+    is_gone = clear_progress(checkpoint, results, prefix)
+  end
+  if not is_gone then
+    redis.call('EXPIRE', checkpoint, seconds)
+    redis.call('EXPIRE', results, seconds)
+  end
   return fields
 end
 
