@@ -451,6 +451,14 @@ test.each([START, END])('a job runs once and completes if the reply to $name is 
   expect(await meta()).toMatchObject({ status: 'completed', started_at: await field('started_at') });
 });
 
+test('a job that is acknowledged early does not take its own start for that of a copy if the reply is lost', async () => {
+  await start(undefined, { taskAnnotations: { work: { acksLate: false } } });
+  const lost = proxy.lose('reply', calls(START));
+  await send();
+  await lost;
+  await reaches('completed');
+});
+
 test('a new call under the id of a job that has ended replaces its stored message', async () => {
   await start(() => Promise.reject(new Error('no')));
   for (const queued of ['first', 'second']) {

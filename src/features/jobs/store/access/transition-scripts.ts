@@ -115,6 +115,8 @@ export interface Carrying {
   readonly carrier: Carrier;
   /** The job starts only if it still has this carrier, or '' for none. */
   readonly expected: string;
+  /** Set if the job was not read. A run that has started before this time had another message, even with the same carrier. */
+  readonly sinceMs?: number | undefined;
   /** True for a first attempt that is no replacement. */
   readonly isFirst: boolean;
   /** The serialized message if it is a replacement, and so becomes the job's current call (../resumes/current-call.ts). */

@@ -161,7 +161,7 @@ export class JobTransitions {
       this.#limitAttempts(id, attempts);
       const found = parseSnapshot(this.#keys, id, reply);
       current = found.known;
-      if (isTaken(runner, current.carrier)) return { result: 'taken', known: current, problems, found };
+      if (isTaken(runner, found)) return { result: 'taken', known: current, problems, found };
     }
   }
 
@@ -211,10 +211,12 @@ export class JobTransitions {
   }
 }
 
-/** Decides as job-start.lua does, which spares an attempt that it would refuse. */
-function isTaken({ carrying, carrierText }: Runner, carrier: string | undefined): boolean {
-  if (carrying === undefined || carrier === undefined) return false;
-  return ![ANY_CARRIER, carrier].includes(carrying.expected) && carrier !== carrierText;
+/** Returns true if another message has started the job. The runner's own carrier shows after a lost reply. */
+function isTaken({ carrying, carrierText }: Runner, { known: { carrier }, stored }: JobSnapshot): boolean {
+  if (carrying === undefined || carrier === undefined || [ANY_CARRIER, carrier].includes(carrying.expected))
+    return false;
+  // An equal carrier names this process, so both times are from its clock.
+  return carrier !== carrierText || (stored.record?.runAtMs ?? 0) < (carrying.sinceMs ?? 0);
 }
 
 /** Returns a job without an ETA as `registerIfNew` has left it. */
