@@ -3,7 +3,6 @@
  * worker makes on arrival (worker/job-gate.ts), and only the first of the two takes effect. So a sender that dies
  * before it, or cannot make it, loses nothing.
  */
-import { sentAtMs } from '../../broker/base/delivery-tag.ts';
 import { chooseBackend } from '../../backend/choice.ts';
 import type { FeatureApp } from '../../client/feature.ts';
 import type { SendOptions } from '../../client/send.ts';
@@ -11,16 +10,15 @@ import type { Envelope } from '../../protocol/envelope.ts';
 import { readTaskPayload } from '../../protocol/forwarding.ts';
 import { readJobMessage } from '../../protocol/job-message.ts';
 import { isLaterAttempt } from '../../protocol/origin.ts';
-import { readHeaders, readTaskBody, type TaskBody, type TaskHeaders } from '../../protocol/task-message.ts';
-import { isoformat, parseIso8601 } from '../../protocol/values/iso8601.ts';
+import { readHeaders, readTaskBody } from '../../protocol/task-message.ts';
+import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { withTimeout } from '../../util/async/with-timeout.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import { jobsRedis } from './store/access/jobs-redis.ts';
 import { requireJobStore } from './store/access/open-store.ts';
-import type { KnownJob } from './store/access/known-job.ts';
-import { asRegistered } from './store/access/transitions.ts';
+import { sentAt } from './store/access/as-sent.ts';
 import { recordOf, type MessageOrigin } from './store/format/record.ts';
 import type { JobStore } from './store/access/store.ts';
 
@@ -92,27 +90,6 @@ export async function registerIn(store: JobStore, envelope: Envelope, maxBytes: 
     createdAt: sentAt(envelope),
     etaMs: dueMs > Date.now() ? dueMs : null,
   });
-}
-
-/**
- * Returns a received job as its sender has probably registered it, or undefined if it probably has not. A wrong guess costs
- * the job's start another call.
- */
-export function asRegisteredBySender(message: {
-  readonly headers: TaskHeaders;
-  readonly body: TaskBody;
-  readonly envelope: Pick<Envelope, 'properties'>;
-}): KnownJob | undefined {
-  const { headers, body, envelope } = message;
-  const isAlone = headers.lang === 'js' && headers.group === null && (body.embed.chain?.length ?? 0) === 0;
-  const createdAt = isAlone ? sentAt(envelope) : undefined;
-  if (createdAt === undefined) return undefined;
-  return asRegistered({ task: headers.task, headers: headers.custom, kwargs: body.kwargs }, createdAt);
-}
-
-function sentAt({ properties }: Pick<Envelope, 'properties'>): string | undefined {
-  const timeMs = sentAtMs(properties['delivery_tag']);
-  return timeMs === null ? undefined : isoformat(timeMs);
 }
 
 function originOf({ properties }: Envelope): MessageOrigin {

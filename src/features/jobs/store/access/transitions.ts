@@ -219,12 +219,6 @@ function isTaken({ carrying, carrierText }: Runner, { known: { carrier }, stored
   return carrier !== carrierText || (stored.record?.runAtMs ?? 0) < (carrying.sinceMs ?? 0);
 }
 
-/** Returns a job without an ETA as `registerIfNew` has left it. */
-export function asRegistered(origin: Origin, createdAt: string): KnownJob {
-  const meta = withStatus({}, origin, 'pending', { created_at: createdAt }) as JobMeta;
-  return { meta: writeMeta(meta), legacyMeta: null, written: meta, startedAt: null, hasMessage: true };
-}
-
 /** Returns the stored form of a job whose message is yet to be sent. */
 export async function newJob(
   { settings }: JobKeys,

@@ -1,7 +1,8 @@
 -- The common part of the scripts for pause, resume, restart and cancel (../access/actions.ts). The caller reads the job with
 -- job-inspect.lua, and decides what to write. If the job has changed since, the script writes nothing and replies 'changed'.
 --
--- KEYS   1 meta, 2 legacy meta, 3 pause flag, 4 record, 5 the prefix of the index, 6 the task's state, 7 checkpoint, 8 item results
+-- KEYS   1 meta, 2 legacy meta, 3 pause flag, 4 record, 5 the prefix of the index, 6 the task's state,
+--        7 checkpoint, 8 item results
 -- ARGV   1 to 11 as in known-job.lua, 12 the job's id, the versions of 13 the job and 14 its state that the caller has read,
 --        15 the new state ('' to keep it), 16 its TTL in seconds (0 for none)
 --- @include "features/jobs/store/lua/known-job.lua"
