@@ -74,6 +74,7 @@ export class Celeriac extends CoreApp {
       prioritySteps,
       logger: this.logger,
       resend: (letter) => this.history.requeue(letter),
+      onDiscarded: (taskIds) => this.history.noteDiscarded(taskIds),
       whyObsolete: (taskId) => this.history.whyObsolete(taskId),
     };
   });

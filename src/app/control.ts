@@ -48,6 +48,12 @@ export class Control extends CoreControl {
     return purge(ports, options.queues ?? ports.queueNames);
   }
 
+  /** Says how many of the messages that `purge` would delete are due later. Returns null if none is. @internal */
+  async dueLaterNotice(queue: string): Promise<string | null> {
+    const { dueLaterNotice } = await import('../operations/queues/due-later.ts');
+    return dueLaterNotice(this.#operations(), queue);
+  }
+
   /**
    * Lists the queues, each with its message counts (queued, scheduled and so on), the age of its oldest message, and
    * its consumers. Not in Celery.
@@ -92,7 +98,7 @@ export class Control extends CoreControl {
    */
   async startWaiting(taskId: string, options: StartWaitingOptions = {}): Promise<StartReport | null> {
     const report = await this.reschedule(taskId, { queue: options.queue, check: options.check, countdown: 0 });
-    return report && { queue: report.queue, isPaused: report.isPaused };
+    return report && { queue: report.queue, isPaused: report.isPaused, ...(report.keepsPlace && { keepsPlace: true }) };
   }
 
   /**

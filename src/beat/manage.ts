@@ -1,7 +1,7 @@
 /** Lets operators run, enable and disable periodic tasks from outside the beat process. */
 import type { CoreApp } from '../client/app.ts';
 import { isGiven } from '../config/config.ts';
-import { InputError, RedisReplyError } from '../errors.ts';
+import { InputError, RedisReplyError, ValidationError } from '../errors.ts';
 import { readEntries } from './entries.ts';
 import type { EntryDefinition } from './entry.ts';
 import { CoreRedBeat } from './redbeat/redbeat.ts';
@@ -45,7 +45,10 @@ export async function runEntryNow(app: CoreApp, name: string, check: TaskCheck):
     throw new InputError(`${name} is an entry of Python's beat, whose arguments are not known here: send its task`);
   if (entry === null) return null;
   check(entry.task);
-  return publishEntry(app, entry);
+  return publishEntry(app, entry).catch((error: unknown) => {
+    if (!(error instanceof TypeError || error instanceof ValidationError)) throw error;
+    throw new InputError(`the entry ${name} cannot be sent: ${error.message}. Correct its arguments or options`);
+  });
 }
 
 /** Enables or disables a redbeat entry. @returns false if there is no such entry. */

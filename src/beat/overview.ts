@@ -70,7 +70,7 @@ export async function describeSchedulePage(
     limit,
     search = '',
   }: { readonly offset: number; readonly limit: number; readonly search?: string | undefined },
-): Promise<ScheduleOverview & { readonly total: number }> {
+): Promise<ScheduleOverview & { readonly total: number; readonly known: readonly EntryOverview[] }> {
   const { entries, beat } = await describeSchedule(app, overdueMs);
   const known = new Map(entries.map((entry) => [entry.name, entry]));
   const stored = (await usesRedBeat(app)) ? await withRedBeat(app, (redbeat) => redbeat.dueTimes(0)) : [];
@@ -85,7 +85,12 @@ export async function describeSchedulePage(
     const loaded = await withRedBeat(app, (redbeat) => loadEntries(redbeat, missing, overdueMs));
     for (const entry of loaded.entries) known.set(entry.name, entry);
   }
-  return { entries: page.flatMap((name) => known.get(name) ?? []), beat, total: names.length };
+  return {
+    entries: page.flatMap((name) => known.get(name) ?? []),
+    beat,
+    total: names.length,
+    known: [...known.values()],
+  };
 }
 
 /** During a migration, Python's beat may use redbeat while a celeriac beat sends the entries of its settings. */

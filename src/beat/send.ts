@@ -95,7 +95,7 @@ function withRun(entry: EntryDefinition, { taskId, mark }: Run): EntryDefinition
 /** Publishes the task of an entry. @returns the task id. */
 export async function publishEntry(
   app: CoreApp,
-  { task, args, kwargs, options }: EntryDefinition,
+  { name: entryName, task, args, kwargs, options }: EntryDefinition,
   headers: Headers = {},
 ): Promise<string> {
   const { id } = await app.canvas.send({
@@ -103,7 +103,11 @@ export async function publishEntry(
     args: args.map(evaluated),
     kwargs: Object.fromEntries(Object.entries(kwargs).map(([name, value]) => [name, evaluated(value)])),
     // Since 5.7, Celery marks tasks sent by beat with the `celery_beat_task` header.
-    options: toWireOptions({ ...options, headers: { ...options.headers, ...headers, celery_beat_task: true } }),
+    // Differs from Celery: the message names its entry, in the header of django-celery-beat.
+    options: toWireOptions({
+      ...options,
+      headers: { periodic_task_name: entryName, ...options.headers, ...headers, celery_beat_task: true },
+    }),
     argsAsList: true,
   });
   return id;

@@ -6,6 +6,7 @@ import { render, type ComponentType } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { hasKey, outage, setKey, useApi, type ApiError } from './api.ts';
 import type { Me } from './documents.ts';
+import { keepFocus } from './focus.ts';
 import { Caller, Notices, ConfirmDialog } from './parts/action.tsx';
 import { Health, RedisAlert, useHealth } from './parts/conditions.tsx';
 import { Navigation, type Tab } from './parts/navigation.tsx';
@@ -147,4 +148,6 @@ function Login({ authError }: { authError: ApiError }) {
   );
 }
 
-render(<Console />, document.getElementById('console') as HTMLElement);
+const root = document.getElementById('console') as HTMLElement;
+render(<Console />, root);
+keepFocus(root);

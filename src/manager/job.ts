@@ -154,7 +154,7 @@ export function jobOf({ stored, task, liveInstances, nowMs }: JobSources): Job |
     startedAt: textOrNull(meta?.started_at) ?? record?.startedAt ?? null,
     completedAt: isFinal ? (textOrNull(meta?.completed_at) ?? record?.endedAt ?? taskMeta?.dateDone ?? null) : null,
     eta: record?.etaMs == null ? null : isoformat(record.etaMs),
-    progress: asText(progressOf(taskMeta) ?? lastProgressOf(status, stored)),
+    progress: asText(withoutPause(status, progressOf(taskMeta) ?? lastProgressOf(status, stored))),
     steps: [],
     startVersion: null,
     waiting:
@@ -243,6 +243,12 @@ function lastProgressOf(status: JobStatus, { record }: StoredJob): JobProgress |
   } catch {
     return null;
   }
+}
+
+/** A job that goes on keeps the progress of its pause until its next report, but the text of a list's pause is outdated. */
+function withoutPause(status: JobStatus, progress: JobProgress | null): JobProgress | null {
+  const { message, ...amounts } = progress ?? {};
+  return status !== 'paused' && typeof message === 'string' && /^Paused after \d/u.test(message) ? amounts : progress;
 }
 
 type Failure = Pick<TaskMeta, 'result' | 'traceback'>;

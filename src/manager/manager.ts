@@ -35,7 +35,7 @@ import { runJobLoops } from './loops.ts';
 import { outlastingOutage, unlessUnreachable } from './outages.ts';
 import { JobReader } from './reader.ts';
 import { Repair } from './repair.ts';
-import { conflict, Resumption } from './resumption.ts';
+import { conflict, Resumption, type Restarted } from './resumption.ts';
 import { Stopping } from './stopping.ts';
 import { checkFilter } from '../util/values/filter.ts';
 import { refuseUnsent } from './unsent.ts';
@@ -197,13 +197,18 @@ export class JobManager {
     const repeat: unknown = options?.repeat ?? [];
     if (!Array.isArray(repeat) || !repeat.every((name) => typeof name === 'string'))
       throw new InputError('repeat must be a list of the names of steps');
-    return this.#act('resume', id, () => this.#runAgain('resume', id, repeat));
+    return this.#act('resume', id, async () => {
+      const newId = await (await this.#open()).resumption.resume(id, repeat);
+      await this.#warnOfCanvas(id, newId);
+      return newId;
+    });
   }
 
   /**
    * Runs a job again from the beginning, including its finished steps, and returns the id of the new job.
    * A paused job is replaced by the new job.
    * Repeated calls return the same new job until it has finished, and for at least 10 seconds unless it is cancelled.
+   * If that job has been resumed or restarted in turn, the latest one counts.
    * The chain and callbacks of a finished job do not go on after the new job, and a warning in the log says so.
    *
    * @throws JobNotFoundError if the job does not exist.
@@ -211,15 +216,27 @@ export class JobManager {
    * longer known.
    */
   async restartJob(id: string): Promise<string> {
-    return this.#act('restart', id, () => this.#runAgain('restart', id));
+    return (await this.restartAndReport(id)).id;
   }
 
-  async #runAgain(verb: 'resume' | 'restart', id: string, repeat?: readonly string[]): Promise<string> {
-    const { resumption, store } = await this.#open();
-    const newId = await resumption[verb](id, repeat);
+  /** Like `restartJob`, for a caller that says whether a job was started. @internal */
+  restartAndReport(id: string): Promise<Restarted> {
+    return this.#act('restart', id, async () => {
+      const restarted = await (await this.#open()).resumption.restart(id);
+      await this.#warnOfCanvas(id, restarted.id);
+      return restarted;
+    });
+  }
+
+  async #warnOfCanvas(id: string, newId: string): Promise<void> {
+    const { store } = await this.#open();
     // The new job is sent, so a failure to read the warnings must not fail the call.
     for (const warning of await canvasWarnings(store, id, newId).catch(() => [])) this.app.logger.warn(warning);
-    return newId;
+  }
+
+  /** Makes the checks of `resumeJob` or `restartJob`, and changes nothing. @internal */
+  check(verb: 'resume' | 'restart', job: Job): Promise<void> {
+    return this.#read(`job ${job.jobId}`, ({ resumption }) => resumption.check(verb, job));
   }
 
   /**

@@ -16,12 +16,12 @@ const CLIPPED = `[...document.querySelectorAll('header *, main *')]
   .map((each) => each.outerHTML.slice(0, 150))`;
 
 /**
- * Lists the texts outside of links that count tasks or name a setting. The heading of a card counts the list below it,
+ * Lists the texts outside of links that count tasks or name a setting. The heading of a card or the button of a selection counts the list beside it,
  * parts that cannot be identified have no list, and the page of a setting describes it.
  */
 const UNLINKED_TEXTS = String.raw`(() => {
   const copy = document.querySelector('main').cloneNode(true);
-  for (const each of copy.querySelectorAll('a, .card h2, .canvas, .chart, pre, code, option')) each.replaceWith('|');
+  for (const each of copy.querySelectorAll('a, .bulk button, .card h2, .canvas, .chart, pre, code, option')) each.replaceWith('|');
   const counts = /\b[1-9][\d,]* (?:more |running )?(?:task|message|part|ahead|refused)(?!s? (?:that )?cannot be|s? deleted)/;
   const settings = /\b(?:task|worker|result|celeriac)_[a-z_]+/;
   const pattern = new RegExp(counts.source + (location.hash.startsWith('#/settings/') ? '' : '|' + settings.source), 'g');

@@ -75,6 +75,7 @@ export interface DeadLettersPort {
   readonly logger: Logger;
   /** Requeues a task's dead letter, and removes the traces of its failure. Returns false if nothing was sent. */
   readonly resend?: (letter: Resend) => Promise<boolean>;
+  readonly onDiscarded?: (taskIds: readonly string[]) => Promise<void>;
   /** Returns why this task's dead letter must never run, or null if it may. */
   readonly whyObsolete?: (taskId: string) => Promise<string | null>;
 }
@@ -202,9 +203,24 @@ export class DeadLetters {
     };
   }
 
-  /** Deletes dead letters permanently. @returns the ids of the deleted dead letters. */
-  discard(choice: DeadLetterChoice): Promise<string[]> {
-    return this.#release('discard', choice, () => Promise.resolve([]));
+  /**
+   * Deletes dead letters permanently. Their tasks leave the history's failures, unless they are jobs.
+   * @returns the ids of the deleted dead letters.
+   */
+  async discard(choice: DeadLetterChoice): Promise<string[]> {
+    const { onDiscarded, logger } = this.#port();
+    const taskIds = new Map<string, string | null>();
+    const ids = await this.#release('discard', choice, async ({ id, taskId }) => {
+      taskIds.set(id, taskId);
+      return [];
+    });
+    const discarded = ids.flatMap((id) => taskIds.get(id) ?? []);
+    // Discarding frees a full Redis, so it must not fail on one.
+    if (discarded.length > 0)
+      await onDiscarded?.(discarded).catch((error: unknown) =>
+        logger.warn('The history may still list the discarded tasks as failed', { error }),
+      );
+    return ids;
   }
 
   async #release(

@@ -13,7 +13,7 @@ import { COUNT_EARLY, SIZES, type Size } from './scripts.ts';
  */
 export type QueueCounts = Readonly<Record<'queued' | 'parked' | 'limited', number>>;
 
-/** Maximum number of a paused list's messages whose ETA is read for each count. The others count as queued. */
+/** Maximum number of a list's messages whose ETA is read for each count. The others count as due. */
 const MAX_EXAMINED = 10_000;
 const PAGE = 500;
 
@@ -50,20 +50,26 @@ export async function countBacklogs(
   const paused = filled.length === 0 ? [] : ((await redis.command('HKEYS', keys.paused)) as string[]);
   for (const [queue, { queued, parked, limited }] of filled.filter(([name]) => paused.includes(name))) {
     let early = 0;
-    for (const step of prioritySteps) early += await countEarly(redis, keys.list(queue, step));
+    for (const step of prioritySteps) early += (await scanEarly(redis, keys.list(queue, step), 'end')).early;
     counts.set(queue, { queued: Math.max(0, queued - early), parked: parked + early, limited, early });
   }
   return counts;
 }
 
-async function countEarly(redis: RedisPort, list: string): Promise<number> {
-  let count = 0;
-  for (let from = 0; from < MAX_EXAMINED;) {
-    const { read, early } = await COUNT_EARLY.run(redis, list, from, PAGE);
-    if (read === 0) break;
-    [from, count] = [from + read, count + early];
+/** Counts the messages with a future ETA from the front of a list, up to its end or to the first one that is due. */
+export async function scanEarly(
+  redis: RedisPort,
+  list: string,
+  until: 'end' | 'due',
+  maxCount = MAX_EXAMINED,
+): Promise<{ readonly early: number; readonly firstDue: string | null; readonly isComplete: boolean }> {
+  let early = 0;
+  for (let from = 0; from < maxCount;) {
+    const { read, firstDue, ...page } = await COUNT_EARLY.run(redis, list, from, PAGE, until);
+    [from, early] = [from + read, early + page.early];
+    if (read === 0 || firstDue !== null) return { early, firstDue, isComplete: true };
   }
-  return count;
+  return { early, firstDue: null, isComplete: false };
 }
 
 /**

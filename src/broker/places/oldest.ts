@@ -6,7 +6,7 @@ import { readMessage, type PlaceSettings } from './place.ts';
 import { Places } from './places.ts';
 
 /**
- * Returns the age of the oldest message that is queued or waits for a limit, or null if there is none. Python's messages
+ * Returns the age of the oldest message that is due and queued, or waits for a limit, or null if there is none. Python's messages
  * have no send time. Their age counts from when any process first saw them, and is a lower bound.
  */
 export async function oldestIn(
@@ -19,7 +19,7 @@ export async function oldestIn(
   const firsts = [{ list: null, raw: await places.firstLimited(queue) }, ...(await places.heads(queue))];
   const fronts = firsts.flatMap(({ list, raw }) => {
     const message = raw === null ? null : readMessage(raw);
-    return message === null ? [] : [{ list, message, sentMs: sentAtMs(tagOf(message)) }];
+    return message === null || etaMsOf(message) > nowMs ? [] : [{ list, message, sentMs: sentAtMs(tagOf(message)) }];
   });
   if (fronts.length === 0) return null;
   const undated = fronts.filter(({ sentMs }) => sentMs === null);

@@ -6,6 +6,7 @@ import { setHeader } from '../../protocol/set-header.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { repeatable } from '../base/once.ts';
 import { EntryReader, toFirstList } from '../holding/entries.ts';
+import { splitPosition } from '../holding/position.ts';
 import { REQUEUE } from '../holding/scripts.ts';
 import { Bindings } from '../routing/bindings.ts';
 import type { Browsed } from './browser.ts';
@@ -56,20 +57,34 @@ export async function startParked(
 }
 
 /**
+ * Sets the ETA of a message in a list, where it keeps its place. With `keepOrder`, it gets a new position when it is taken.
+ * @returns false if the message has moved or changed since
+ */
+export function moveQueued(redis: RedisPort, found: Browsed, eta: Date): Promise<boolean> {
+  return editQueued(redis, found, withEta(splitPosition(found.message.raw).message.toString(), eta));
+}
+
+async function editQueued(redis: RedisPort, { message, position }: Browsed, edited: string): Promise<boolean> {
+  if (message.place !== 'queued') return false;
+  let { offset } = position;
+  while (offset > 0) offset = await EDIT_QUEUED.run(redis, message.list, { ...position, offset }, message.raw, edited);
+  return offset < 0;
+}
+
+/**
  * Makes a message expire where it is, unless it has moved or changed. The worker that takes it then stores REVOKED and
  * ends its chord or chain, which deleting the message would not do.
  */
-export async function expire(
-  redis: RedisPort,
-  { keys }: PlaceSettings,
-  { message, text, position }: Browsed,
-): Promise<void> {
+export async function expire(redis: RedisPort, { keys }: PlaceSettings, found: Browsed): Promise<void> {
+  const { message, text } = found;
   const edited = setHeader(message.raw, 'expires', LONG_EXPIRED);
-  if (message.place !== 'queued') {
-    const entry = text.replace(message.raw, () => edited);
-    await EDIT_UNACKED.run(redis, keys, message.field, text, entry);
-    return;
-  }
-  for (let { offset } = position; offset > 0;)
-    offset = await EDIT_QUEUED.run(redis, message.list, { ...position, offset }, edited);
+  if (message.place === 'queued') await editQueued(redis, found, edited);
+  else
+    await EDIT_UNACKED.run(
+      redis,
+      keys,
+      message.field,
+      text,
+      text.replace(message.raw, () => edited),
+    );
 }

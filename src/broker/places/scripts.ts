@@ -147,8 +147,11 @@ export const DELETE_DETACHED = defineScript({
 
 export const COUNT_EARLY = defineScript({
   file: 'broker/places/lua/count-early.lua',
-  call: (list: string, from: number, maxCount: number) => ({ keys: [list], args: [from, maxCount] }),
-  reply: reply.record({ read: reply.integer, early: reply.integer }),
+  call: (list: string, from: number, maxCount: number, until: 'end' | 'due') => ({
+    keys: [list],
+    args: [from, maxCount, until],
+  }),
+  reply: reply.record({ read: reply.integer, early: reply.integer, firstDue: reply.optional(reply.text) }),
 });
 
 export const LOCATE = defineScript({
@@ -235,9 +238,9 @@ export const BROWSE_SET = defineScript({
 /** @returns 0 when done, otherwise the offset with which to call again */
 export const EDIT_QUEUED = defineScript({
   file: 'broker/places/lua/edit-queued.lua',
-  call: (list: string, { offset, anchor }: Position, edited: string) => ({
+  call: (list: string, { offset, anchor }: Position, read: string, edited: string) => ({
     keys: [list],
-    args: [offset, anchor, edited],
+    args: [offset, anchor, read, edited],
   }),
   reply: reply.integer,
 });

@@ -30,11 +30,18 @@ export function purgeCommand(): Command {
       const advice = queueListWarning(flags.queues, (name) => app.queues.has(name));
       if (advice !== undefined) warn(advice);
       const queues = names.length === 1 ? 'queue' : 'queues';
-      if (flags.force !== true) {
-        const warning = `This will remove all tasks from ${queues}: ${names.join(', ')}.`;
-        await confirm(warning, 'Are you sure you want to delete all tasks?');
-      }
-      const erased = await app.control.purge({ queues: names }).finally(() => app.close());
+      const purge = async (): Promise<number> => {
+        for (const name of names) {
+          const notice = await app.control.dueLaterNotice(name);
+          if (notice !== null) warn(notice);
+        }
+        if (flags.force !== true) {
+          const warning = `This will remove all tasks from ${queues}: ${names.join(', ')}.`;
+          await confirm(warning, 'Are you sure you want to delete all tasks?');
+        }
+        return app.control.purge({ queues: names });
+      };
+      const erased = await purge().finally(() => app.close());
       if (flags.json === true) printJson({ purged: erased, queues: names });
       else if (erased === 0) print(`No messages purged from ${names.length} ${queues}.`);
       else print(`Purged ${pluralize(erased, 'message')} from ${names.length} known task ${queues}.`);

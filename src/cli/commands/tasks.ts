@@ -104,7 +104,8 @@ function showCommand(): Command {
           return;
         }
         const { steps, traceback, scope, ...fields } = taskDocument(task);
-        for (const [name, value] of Object.entries(fields)) if (value !== null) print(printable(`${name}: ${value}`));
+        for (const [name, value] of Object.entries(fields))
+          if (value !== null) print(printable(`${name}: ${String(value)}`));
         if (scope !== undefined) print(printable(`scope: ${JSON.stringify(scope)}`));
         for (const { time, state, worker, exception } of steps)
           print(columns([' ', time, state, worker, exception ?? '']));

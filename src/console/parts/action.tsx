@@ -94,7 +94,8 @@ export function Action(props: ActionProps) {
     setBusy(true);
     try {
       const outcome = await work(values);
-      show({ isError: (outcome.refused?.length ?? 0) > 0, outcome });
+      // A message begins with the number of items that the action has changed, if it counts them.
+      show({ isError: (outcome.refused?.length ?? 0) > 0 || outcome.message.startsWith('0 '), outcome });
       onSuccess?.();
     } catch (error) {
       if (!(error instanceof TooLate)) throw error;
@@ -132,7 +133,7 @@ export function Action(props: ActionProps) {
       aria-disabled={isBusy}
       onClick={click}
     >
-      {label}
+      {onSuccess === null ? label : `${label}: ${on}`}
     </button>
   );
 }
@@ -140,6 +141,11 @@ export function Action(props: ActionProps) {
 /** Explains in a selection's toolbar why no action applies. In a row or on a page, it renders nothing. */
 export const NoAction = ({ children }: { children: string }) =>
   useContext(OnSuccess) === null ? null : <span class="quiet">{children}</span>;
+
+/** Names the target of an action. In a selection's toolbar, that is the number of the items that allow the action. */
+export function useTarget(noun: string, on: string): (items: readonly unknown[]) => string {
+  return useContext(OnSuccess) === null ? () => on : (items) => pluralize(items.length, noun);
+}
 
 /** Thrown by an action that has found nothing left to do. Its dialog closes, because no other input would help. */
 export class TooLate extends Error {}
@@ -203,16 +209,18 @@ export async function forEach<Item>(
 ): Promise<Outcome> {
   const [first, second] = items;
   if (first !== undefined && second === undefined) return run(first);
-  const [succeeded, refused] = [[] as Item[], [] as { id: string; reason: string }[]];
+  const [succeeded, notes, refused] = [[] as Item[], [] as string[], [] as { id: string; reason: string }[]];
   for (const item of items) {
     try {
       await run(item);
       succeeded.push(item);
     } catch (error) {
-      refused.push({ id: '', reason: messageOf(error) });
+      if (error instanceof TooLate) notes.push(error.message);
+      else refused.push({ id: '', reason: messageOf(error) });
     }
   }
-  return linked({ message: `${pluralize(succeeded.length, noun)} ${done}.`, refused }, linkTo(succeeded));
+  const message = `${pluralize(succeeded.length, noun)} ${done}.`;
+  return linked({ message, sent: [{ id: '', notes }], refused }, linkTo(succeeded));
 }
 
 /** A consequence that the user should know before confirming. */

@@ -6,26 +6,18 @@ import { shortId } from '../format.ts';
 import { link } from '../route.ts';
 import { Card, State } from './basics.tsx';
 import { JobActions } from './job-actions.tsx';
-import { labelOfJob, stateOfJob, waitText } from './job-parts.tsx';
+import { labelOfJob, stateOfJob, successorSentences, waitText } from './job-parts.tsx';
 import { TaskActions } from './task-table.tsx';
 
 /** @param props.isFinal - true if a chord has counted that task's failure, and stays failed whatever becomes of it */
 export function Blocker({ of, isFinal }: { of: NonNullable<Whereabouts['blocked_by']>; isFinal: boolean }) {
   const { task_id: id, task_name: name, is_job: isJob, state, place } = of;
-  const job = useApi<Job>(isJob ? path`jobs/${id}` : null).data;
+  const job = useApi<Job>(isJob ? path`jobs/${id}?actions=true` : null).data;
   const recorded = useApi<Api<'PastTaskDocument'>>(isJob ? null : path`history/tasks/${id}`).data?.task;
   const current = job === undefined ? recorded?.state : stateOfJob(job);
   useRefreshOnChange(current);
   // Without events, the history has only failed tasks.
-  const task = recorded ?? {
-    id,
-    name,
-    state: state ?? 'PENDING',
-    worker: null,
-    exception: null,
-    args: null,
-    kwargs: null,
-  };
+  const task = { id, name, state: state ?? 'PENDING', args: null, kwargs: null, ...recorded, actions: of.actions };
   const actions = isJob ? job && <JobActions jobs={[job]} on={labelOfJob(job)} /> : <TaskActions task={task} />;
   return (
     <Card title="Held up by" aside={!isFinal && actions}>
@@ -33,7 +25,8 @@ export function Blocker({ of, isFinal }: { of: NonNullable<Whereabouts['blocked_
         <a href={link(isJob ? 'jobs' : 'tasks', id)}>
           {name ?? 'task'} <span class="id">{shortId(id)}</span>
         </a>{' '}
-        <State of={current ?? state ?? place} /> <span class="quiet">{job && waitText(job)}</span>
+        <State of={current ?? state ?? place} />{' '}
+        <span class="quiet">{job && [waitText(job), successorSentences(job)]}</span>
       </p>
     </Card>
   );

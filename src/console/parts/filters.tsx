@@ -4,7 +4,7 @@ import { useId, useLayoutEffect, useRef } from 'preact/hooks';
 import { useApi } from '../api.ts';
 import type { Api } from '../documents.ts';
 import { absolute } from '../format.ts';
-import { setParams, type Route } from '../route.ts';
+import { route, setParams, type Route } from '../route.ts';
 
 /** Renders a drop-down filter. Each item of `options` is a `[value, label]` pair. */
 export function SelectFilter(props: {
@@ -85,6 +85,36 @@ export function LinkedFilter({ names, children }: { names: readonly string[]; ch
       {children}{' '}
       <button onClick={() => setParams(Object.fromEntries(names.map((name) => [name, undefined])))}>Show all</button>
     </p>
+  );
+}
+
+/** The labels of the filters, where they differ from their names in the address. */
+const LABELS: Readonly<Record<string, string>> = {
+  task_name: 'task',
+  continued: 'resumed or restarted',
+  group: 'error',
+};
+const NO_FILTERS = ['cursor', 'counted', 'among', 'at', 'period'];
+
+/** Names the filters of the current view, for a list that is empty. */
+export function ActiveFilters() {
+  const filters = Object.entries(route.use().params).flatMap(([name, value]) => {
+    if (!value || NO_FILTERS.includes(name)) return [];
+    const shown = isTime(value) ? absolute(value) : name === 'continued' ? (value === 'true' ? 'yes' : 'no') : value;
+    return { label: LABELS[name] ?? name.replaceAll('_', ' '), shown };
+  });
+  if (filters.length === 0) return null;
+  return (
+    <span class="line">
+      Filtered by{' '}
+      {filters.map(({ label, shown }, at) => (
+        <>
+          {at > 0 && ', '}
+          {label} <code>{shown}</code>
+        </>
+      ))}
+      .
+    </span>
   );
 }
 

@@ -1,10 +1,12 @@
 /** Buttons that pause, resume, restart or cancel jobs, or send a value to one. */
+import type { ComponentChildren } from 'preact';
 import { useContext } from 'preact/hooks';
 import { ApiError, path, post } from '../api.ts';
 import type { ActionResult, Job } from '../documents.ts';
+import { shortId } from '../format.ts';
 import { link, route } from '../route.ts';
-import { Action, Caller, forEach, NoAction, TooLate } from './action.tsx';
-import { labelOfJob, stateOfJob } from './job-parts.tsx';
+import { Action, Caller, forEach, NoAction, TooLate, useTarget } from './action.tsx';
+import { labelOfJob } from './job-parts.tsx';
 import { Menu } from './menu.tsx';
 import { awaitedValues, SendValue } from './send-value.tsx';
 
@@ -12,20 +14,6 @@ interface Props {
   readonly jobs: readonly Job[];
   readonly on: string;
 }
-
-const LIST = new Intl.ListFormat('en');
-
-export const isActive = ({ status }: Job): boolean => ['pending', 'scheduled', 'running'].includes(status);
-
-export const canResume = ({ status, resumed_as, restarted_as }: Job): boolean =>
-  status === 'paused' || (status === 'failed' && resumed_as === null && restarted_as === null);
-
-const canPause = (job: Job): boolean => isActive(job) && !job.pause_requested;
-const canWithdraw = ({ pause_requested, is_pause_final }: Job): boolean => pause_requested && !is_pause_final;
-const wasResumed = ({ status, resumed_as }: Job): boolean =>
-  status === 'resumed' || (status === 'failed' && resumed_as !== null);
-const canRestart = (job: Job): boolean => !isActive(job) && !wasResumed(job);
-const canCancel = (job: Job): boolean => isActive(job) || job.status === 'paused';
 
 /** The notice for each verb, from the job that the manager has returned. The page may have shown an earlier status. */
 const OUTCOMES = {
@@ -46,16 +34,20 @@ const runner =
         const after = await post<Job>(path`jobs/${id}/${verb}`, body);
         const subject = `The job ${labelOfJob(job)}`;
         if (verb === 'cancel' && after.status !== 'cancelled') {
-          const end = isActive(after) ? 'ended its run, whose outcome is not stored yet' : after.status;
+          const end = after.status === 'running' ? 'ended its run, whose outcome is not stored yet' : after.status;
           throw new TooLate(`${subject} had already ${end}, so the cancel changed nothing.`);
         }
+        if (after.repeated)
+          throw new TooLate(
+            `${subject} was already restarted as job ${shortId(after.job_id)}, so no other job was started.`,
+          );
         if (after.new_job_id !== undefined && route.value.id === id) location.hash = link('jobs', after.new_job_id);
         return { message: [subject, OUTCOMES[verb](after, id), ...(after.warnings ?? [])].join(' ') };
       },
       { noun: 'job', done, linkTo: () => link('jobs') },
     );
 
-export function Resume({ jobs, on }: Props) {
+function Resume({ jobs, on }: Props) {
   const resume = (body?: object) => runner(jobs, 'resume', 'resumed', body);
   // Of several jobs, the refused ones are only reported, because each needs an answer of its own.
   const asksAfter = (error: unknown) => {
@@ -74,55 +66,55 @@ export function Resume({ jobs, on }: Props) {
   return <Action on={on} isForUsers label="Resume" run={resume()} asksAfter={asksAfter} />;
 }
 
-/** @param props.hasSavedNothing - true if the job is known to have neither steps nor a checkpoint */
-export function Restart({ jobs, on, hasSavedNothing = false }: Props & { readonly hasSavedNothing?: boolean }) {
-  const advice = !hasSavedNothing && jobs.some(canResume) ? ' To keep the finished work, resume it instead.' : '';
-  return (
-    <Action
-      on={on}
-      isForUsers
-      label="Restart"
-      asks={`A restarted job runs again from its start, as a new job, and repeats its finished steps.${advice} The chain of a finished job does not go on after it.`}
-      run={runner(jobs, 'restart', 'restarted')}
-    />
-  );
-}
-
-/** Offers each action that applies to all of the jobs. */
-export function JobActions({ jobs, on, hasSavedNothing = false }: Props & { readonly hasSavedNothing?: boolean }) {
+/**
+ * Offers each action for those of the jobs that allow it.
+ * @param props.jobs - read with `actions=true`
+ * @param props.hasSavedNothing - true if the job is known to have neither steps nor a checkpoint
+ */
+export function JobActions(props: Props & { readonly hasSavedNothing?: boolean }) {
+  const { jobs, on, hasSavedNothing = false } = props;
   const { role } = useContext(Caller);
+  const targetOf = useTarget('job', on);
+  const offer = (action: NonNullable<Job['actions']>[number], button: (chosen: Props) => ComponentChildren) => {
+    const allowing = jobs.filter(({ actions }) => actions?.includes(action));
+    return allowing.length > 0 && button({ jobs: allowing, on: targetOf(allowing) });
+  };
+  if (!jobs.some(({ actions }) => actions?.length))
+    return <NoAction>None of these jobs allows an action. The page of each says why.</NoAction>;
   const recipient = role === 'admin' && jobs.length === 1 && jobs.find((job) => awaitedValues(job).length > 0);
-  if (![canPause, canWithdraw, canResume, canRestart, canCancel].some((applies) => jobs.every(applies)))
-    return (
-      <NoAction>
-        {jobs.every(wasResumed)
-          ? 'A resumed or restarted job goes on as another job. Select that one.'
-          : `No action applies to all of these jobs, which are ${LIST.format(new Set(jobs.map(stateOfJob)))}.`}
-      </NoAction>
-    );
-  const pause = jobs.every(canPause) && (
-    <Action on={on} isForUsers label="Pause" run={runner(jobs, 'pause', 'told to pause')} />
-  );
+  const pause = offer('pause', (each) => (
+    <Action on={each.on} isForUsers label="Pause" run={runner(each.jobs, 'pause', 'told to pause')} />
+  ));
+  const resume = offer('resume', (each) => <Resume {...each} />);
+  const advice = resume && !hasSavedNothing ? ' To keep the finished work, resume it instead.' : '';
   return (
     <>
       {recipient ? <SendValue job={recipient} /> : pause}
-      {jobs.every(canWithdraw) && (
-        <Action on={on} isForUsers label="Withdraw the pause" run={runner(jobs, 'resume', 'resumed')} />
-      )}
-      {jobs.every(canResume) && <Resume jobs={jobs} on={on} />}
+      {offer('withdraw', (each) => (
+        <Action on={each.on} isForUsers label="Withdraw the pause" run={runner(each.jobs, 'resume', 'told to go on')} />
+      ))}
+      {resume}
       <Menu on={on}>
         {recipient && pause}
-        {jobs.every(canRestart) && <Restart jobs={jobs} on={on} hasSavedNothing={hasSavedNothing} />}
-        {jobs.every(canCancel) && (
+        {offer('restart', (each) => (
           <Action
-            on={on}
+            on={each.on}
+            isForUsers
+            label="Restart"
+            asks={`A restarted job runs again from its start, as a new job, and repeats its finished steps.${advice} The chain of a finished job does not go on after it.`}
+            run={runner(each.jobs, 'restart', 'restarted')}
+          />
+        ))}
+        {offer('cancel', (each) => (
+          <Action
+            on={each.on}
             isForUsers
             label="Cancel"
             isDangerous
             asks="A cancelled job cannot be resumed."
-            run={runner(jobs, 'cancel', 'cancelled')}
+            run={runner(each.jobs, 'cancel', 'cancelled')}
           />
-        )}
+        ))}
       </Menu>
     </>
   );

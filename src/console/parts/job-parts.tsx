@@ -2,7 +2,9 @@
 import type { Job } from '../documents.ts';
 import { absolute, shortId } from '../format.ts';
 import { link, type Route } from '../route.ts';
+import { Warning } from './action.tsx';
 import { State } from './basics.tsx';
+import { Advice } from './sentence.tsx';
 
 export const labelOfJob = ({ job_id, task_name }: Job): string => `${task_name ?? 'job'} ${shortId(job_id)}`;
 
@@ -31,6 +33,21 @@ export const successorSentences = (job: Job) =>
       It was {verb} as <JobLink id={id} />.{' '}
     </>
   ));
+
+/** Says why a job that has stopped, and that no other has taken over, cannot be resumed or restarted. */
+export function Refusals({ job }: { job: Job }) {
+  const { resume, restart } = job.refusals ?? {};
+  if (successorsOf(job).length > 0) return null;
+  const reasons = [(job.status === 'failed' || job.status === 'paused') && resume, restart];
+  return reasons.map(
+    (reason) =>
+      reason && (
+        <Warning>
+          <Advice>{reason}</Advice>
+        </Warning>
+      ),
+  );
+}
 
 export const JobLink = ({ id }: { id: string }) => (
   <a href={link('jobs', id)}>

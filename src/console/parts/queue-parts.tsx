@@ -3,11 +3,12 @@ import { path, post, useApi } from '../api.ts';
 import type { ActionResult, Api, Condition, Queue, QueueTrend, WaitingTask } from '../documents.ts';
 import { duration, rate } from '../format.ts';
 import { link } from '../route.ts';
-import { Action, Check, forEach, Warning } from './action.tsx';
+import { Action, Check, forEach, useTarget, Warning } from './action.tsx';
 import { State, Unknown } from './basics.tsx';
 import { conditionsOf } from './conditions.tsx';
 import { Count } from './count.tsx';
 import { Menu } from './menu.tsx';
+import { Sentence } from './sentence.tsx';
 import { Sparkline } from './sparkline.tsx';
 
 export const waitingIn = ({ queued, limited }: Queue): number => queued + limited;
@@ -62,7 +63,8 @@ export function LongestWait({ queue }: { queue: Queue }) {
         {duration(seconds)}
       </a>
     );
-  if (queued > 0 || seconds !== null) return <Unknown why="The message does not say when it was sent" />;
+  if (queued > 0 || seconds !== null)
+    return <Unknown why="No message is due, or the first does not say when it was sent" />;
   return <span class="quiet">–</span>;
 }
 
@@ -115,16 +117,17 @@ export function QueueActions({ queues, on }: { queues: readonly Queue[]; on: str
       done: `${verb}d`,
       linkTo: () => link('queues'),
     });
+  const targetOf = useTarget('queue', on);
   const paused = queues.filter(({ paused_since }) => paused_since !== null);
   const active = queues.filter(({ paused_since }) => paused_since === null);
   return (
     <>
-      {paused.length > 0 && <Action label="Resume" on={on} run={run('resume', paused)} />}
+      {paused.length > 0 && <Action label="Resume" on={targetOf(paused)} run={run('resume', paused)} />}
       <Menu on={on}>
         {active.length > 0 && (
           <Action
             label="Pause"
-            on={on}
+            on={targetOf(active)}
             asks="Workers take no more tasks from a paused queue until you resume it. Running tasks finish."
             run={run('pause', active)}
           >
@@ -148,9 +151,28 @@ export function QueueActions({ queues, on }: { queues: readonly Queue[]; on: str
             </>
           }
           run={run('purge', queues)}
-        />
+        >
+          {queues.map(({ name }) => (
+            <DueLater key={name} queue={name} />
+          ))}
+        </Action>
       </Menu>
     </>
+  );
+}
+
+function DueLater({ queue }: { queue: string }) {
+  const check = useApi<Api<'DueLater'>>(path`cluster/queues/${queue}/purge`, 60_000);
+  const notice = check.data?.notice;
+  const links = [{ text: /[\d,]+ \w+/u.exec(notice ?? '')?.[0] ?? '0', href: link('waiting', { queue }) }];
+  return (
+    <Check of={[check]}>
+      {notice && (
+        <Warning>
+          <Sentence links={links}>{notice}</Sentence>
+        </Warning>
+      )}
+    </Check>
   );
 }
 

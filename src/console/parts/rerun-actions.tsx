@@ -22,13 +22,6 @@ const TYPING_PAUSE_MS = 400;
 
 const MANY_TEXT = 'The tasks run again from their start, under their ids and with their arguments.';
 
-export const isChordError = (exception: string | null): boolean =>
-  /^ChordError\(["']Dependency /u.test(exception ?? '');
-
-/** The body of a chord gets the error of its failed part without having run, and has no arguments to run with. */
-export const canRerun = ({ state, worker, exception }: Pick<Task, 'state' | 'worker' | 'exception'>): boolean =>
-  state === 'LOST' || (state === 'FAILURE' && (worker !== null || !isChordError(exception)));
-
 /** Links the numbers of the tasks that were sent again, and of those that were refused. */
 function withLinks(result: ActionResult): Outcome {
   const refused = idsOf(result.refused);
@@ -92,14 +85,7 @@ export function Rerun({ task, on }: { task: Pick<Task, 'id' | 'args' | 'kwargs'>
         rerun(jsonBody({ ...choice, scope: enteredScope(others) }, { args, kwargs }))
       }
     >
-      <RerunWarnings
-        choice={choice}
-        total={1}
-        takesScope
-        ifRefused={
-          text && <p>The history has only a text of its arguments, which may be masked or truncated: {text}</p>
-        }
-      >
+      <RerunWarnings choice={choice} total={1} takesScope>
         <p>Leave the fields empty to keep its arguments{text ? <>: {text}</> : '.'}</p>
         <label>
           Other positional arguments, as JSON
@@ -124,7 +110,9 @@ export function RerunAll(props: { choice: TaskSelection; total: number; jobs: nu
   const on = pluralize(total, 'task');
   return (
     <>
-      {jobs > 0 && <a href={link('jobs', { status: 'failed', task_name: name })}>Open failed jobs</a>}{' '}
+      {jobs > 0 && (
+        <a href={link('jobs', { status: 'failed', task_name: name, continued: 'false' })}>Open failed jobs</a>
+      )}{' '}
       {jobs < total && (
         <Action label="Run all again" on={on} href={linkToChoice(choice)} asks={MANY_TEXT} run={() => rerun(choice)}>
           <RerunWarnings choice={choice} total={total} />
@@ -152,15 +140,14 @@ export function Requeue({ id, on }: { id: string; on: string }) {
 interface RerunWarningsProps {
   readonly choice: TaskSelection;
   readonly total: number;
-  /** The dialog's fields. If no task would run, `ifRefused` is shown instead. */
+  /** The dialog's fields. They are left out if no task would run. */
   readonly children?: ComponentChildren;
-  readonly ifRefused?: ComponentChildren;
   /** If true, the dialog asks for a scope that the task needs. Several tasks may each need another one. */
   readonly takesScope?: boolean;
 }
 
 /** Asks the manager how many of the tasks would run, and what a rerun would leave out or refuse. */
-function RerunWarnings({ choice, total, children, ifRefused, takesScope = false }: RerunWarningsProps) {
+function RerunWarnings({ choice, total, children, takesScope = false }: RerunWarningsProps) {
   const [scope, setScope] = useState<object>();
   const dryRun = useDryRun(choice, scope);
   const scopeNames = useRef<string[] | undefined>(undefined);
@@ -193,7 +180,7 @@ function RerunWarnings({ choice, total, children, ifRefused, takesScope = false 
           </>
         )}
       </Check>
-      {isRefused && scopeNames.current === undefined ? ifRefused : children}
+      {(!isRefused || scopeNames.current !== undefined) && children}
     </>
   );
 }

@@ -14,7 +14,8 @@ export const idsOf = (tasks: readonly { id: string }[] = []): string[] => tasks.
 export const linkToChoice = (choice: TaskSelection): string =>
   'ids' in choice ? linkToTasks(choice.ids) : link('tasks', choice.filter);
 
-export const isRevocable = (state: string): boolean =>
+/** True for the states of a task that is running or may still run. */
+export const isOpen = (state: string): boolean =>
   ['PENDING', 'RECEIVED', 'STARTED', 'RETRY', 'REJECTED', 'PAUSED'].includes(state);
 
 const TIME_ZONE = new Intl.DateTimeFormat().resolvedOptions().timeZone;

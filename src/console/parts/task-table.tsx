@@ -6,10 +6,10 @@ import { link } from '../route.ts';
 import { NoAction } from './action.tsx';
 import { RelativeTime, State } from './basics.tsx';
 import { Menu } from './menu.tsx';
-import { canRerun, Rerun, RerunSelected } from './rerun-actions.tsx';
+import { Rerun, RerunSelected } from './rerun-actions.tsx';
 import { Scope } from './scope.tsx';
 import { Table } from './table.tsx';
-import { isRevocable, Revoke } from './task-actions.tsx';
+import { idsOf, Revoke, RevokeLost } from './task-actions.tsx';
 import { argumentsOf, labelOfTask, TaskLink } from './task-link.tsx';
 
 export function TaskTable({ tasks, empty }: { tasks: readonly Task[]; empty: ComponentChildren }) {
@@ -47,15 +47,17 @@ export function TaskTable({ tasks, empty }: { tasks: readonly Task[]; empty: Com
   );
 }
 
-type Actionable = Pick<Task, 'id' | 'name' | 'state' | 'worker' | 'exception' | 'args' | 'kwargs' | 'is_job'>;
+type Actionable = Pick<Task, 'id' | 'name' | 'state' | 'args' | 'kwargs' | 'is_job' | 'actions'>;
+
+const allows = ({ actions }: Actionable, action: 'rerun' | 'revoke'): boolean => actions?.includes(action) === true;
 
 export function TaskActions({ task }: { task: Actionable }) {
   const on = labelOfTask(task);
-  if (task.is_job) return <a href={link('jobs', task.id)}>Open job</a>;
-  if (canRerun(task)) return <Rerun task={task} on={on} />;
-  return isRevocable(task.state) ? (
+  if (task.is_job || task.state === 'PAUSED') return <a href={link('jobs', task.id)}>Open job</a>;
+  if (allows(task, 'rerun')) return <Rerun task={task} on={on} />;
+  return allows(task, 'revoke') ? (
     <Menu on={on}>
-      <Revoke choice={{ ids: [task.id] }} on={on} />
+      {task.state === 'LOST' ? <RevokeLost id={task.id} on={on} /> : <Revoke choice={{ ids: [task.id] }} on={on} />}
     </Menu>
   ) : null;
 }
@@ -71,16 +73,16 @@ function TaskName({ task: { id, name, steps } }: { task: Task }) {
 
 /** Each button acts on those of the selected tasks that it applies to, and its dialog counts them. */
 function SelectionActions({ tasks }: { tasks: readonly Task[] }) {
-  const failed = tasks.filter((task) => canRerun(task) && !task.is_job);
+  const failed = tasks.filter((task) => allows(task, 'rerun'));
   const hasJobs = tasks.some(({ is_job }) => is_job);
-  const open = tasks.filter(({ state }) => isRevocable(state)).map(({ id }) => id);
+  const open = idsOf(tasks.filter((task) => allows(task, 'revoke')));
   return (
     <>
       {failed.length > 0 && <RerunSelected tasks={failed} />}
       {open.length > 0 && <Revoke on={pluralize(open.length, 'task')} choice={{ ids: open }} />}
-      {hasJobs && <a href={link('jobs', { status: 'failed' })}>Open failed jobs</a>}
+      {hasJobs && <a href={link('jobs', { status: 'failed', continued: 'false' })}>Open failed jobs</a>}
       {failed.length + open.length === 0 && !hasJobs && (
-        <NoAction>These tasks have ended, and none can run again.</NoAction>
+        <NoAction>None of these tasks allows an action. The page of each says why.</NoAction>
       )}
     </>
   );

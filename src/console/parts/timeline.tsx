@@ -2,24 +2,24 @@
 import type { Step, Task } from '../documents.ts';
 import { absolute, duration } from '../format.ts';
 import { State, toneOf } from './basics.tsx';
-import { isRevocable } from './task-actions.tsx';
+import { isOpen } from './task-actions.tsx';
 
 /** Returns the time of each step, and then the end of the last one, in Unix seconds. */
 function boundsOf(steps: readonly Step[]): number[] {
   let latest = 0;
   // The steps are in causal order, but their times come from the clocks of different machines.
   const starts = steps.map(({ time }) => (latest = Math.max(latest, Date.parse(time) / 1000)));
-  return [...starts, isRevocable(steps.at(-1)?.state ?? '') ? Math.max(latest, Date.now() / 1000) : latest];
+  return [...starts, isOpen(steps.at(-1)?.state ?? '') ? Math.max(latest, Date.now() / 1000) : latest];
 }
 
 /** Says for how long the task has been in its state, or how long its last run took. */
 export function durationOf({ state, runtime, steps }: Task): string | null {
   if (state === 'SUCCESS' && runtime !== null) return `after ${duration(runtime)}`;
-  const isOpen = isRevocable(state);
-  const at = isOpen ? steps.length - 1 : steps.findLastIndex((step) => step.state === 'STARTED');
+  const isUnfinished = isOpen(state);
+  const at = isUnfinished ? steps.length - 1 : steps.findLastIndex((step) => step.state === 'STARTED');
   const [start = 0, end = 0] = boundsOf(steps).slice(at);
   // A derived end has the time at which it was noticed.
-  const word = isOpen ? 'for' : steps[at + 1]?.is_derived ? 'within' : 'after';
+  const word = isUnfinished ? 'for' : steps[at + 1]?.is_derived ? 'within' : 'after';
   return at === -1 ? null : `${word} ${duration(end - start)}`;
 }
 

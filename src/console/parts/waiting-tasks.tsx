@@ -1,12 +1,14 @@
 /** Lists the tasks that wait in Redis or in a worker. */
+import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { query, useApi } from '../api.ts';
 import type { Api, WaitingTask } from '../documents.ts';
 import { count, pluralize } from '../format.ts';
 import { link, type Route } from '../route.ts';
-import { NoAction } from './action.tsx';
+import { NoAction, useTarget } from './action.tsx';
 import { Card, Loaded, RelativeTime, State, Unknown } from './basics.tsx';
 import { Shortfall } from './count.tsx';
+import { ActiveFilters } from './filters.tsx';
 import { stepsText } from './job-parts.tsx';
 import { Menu } from './menu.tsx';
 import { QueueLink } from './queue-parts.tsx';
@@ -57,9 +59,12 @@ function Pages({ filter, first }: { filter: Route['params']; first: number }) {
           <WaitingTable
             tasks={tasks}
             empty={
-              stopped_early
-                ? 'No match so far.'
-                : `No${cursors.length > 0 ? ' further' : ''} ${isSearch ? 'waiting task matches' : 'task waits'}${may_miss_new_queues ? ' in the known queues' : ''}.`
+              <>
+                {stopped_early
+                  ? 'No match so far.'
+                  : `No${cursors.length > 0 ? ' further' : ''} ${isSearch ? 'waiting task matches' : 'task waits'}${may_miss_new_queues ? ' in the known queues' : ''}.`}{' '}
+                <ActiveFilters />
+              </>
             }
           />
           {silent_workers.length > 0 && (
@@ -93,7 +98,7 @@ function Pages({ filter, first }: { filter: Route['params']; first: number }) {
   );
 }
 
-function WaitingTable({ tasks, empty }: { tasks: readonly WaitingTask[]; empty: string }) {
+function WaitingTable({ tasks, empty }: { tasks: readonly WaitingTask[]; empty: ComponentChildren }) {
   // Several messages can have the same task id, and an unreadable message has none.
   const seen = new Map<string | null, number>();
   const rows = tasks.map((task) => {
@@ -192,21 +197,18 @@ function WaitsFor({
   );
 }
 
-/** Offers each action that applies to all of the tasks. */
+/** Offers each action for those of the tasks that allow it. */
 function WaitingActions({ tasks, on }: { tasks: readonly WaitingTask[]; on: string }) {
-  const open = tasks.flatMap(({ id, queue, is_revoked, is_expired }) =>
-    id === null || is_revoked || is_expired ? [] : [{ id, queue }],
+  const targetOf = useTarget('task', on);
+  const open = tasks.flatMap(({ id, queue, is_revoked, is_expired, can_start }) =>
+    id === null || is_revoked || is_expired ? [] : [{ id, queue, can_start }],
   );
   if (open.length === 0) return <NoAction>These messages are revoked, expired or unreadable.</NoAction>;
+  const movable = open.filter(({ can_start }) => can_start);
   return (
     <Menu on={on}>
-      {tasks.every(({ can_start }) => can_start) && (
-        <>
-          <StartNow tasks={open} on={on} />
-          <Reschedule tasks={open} on={on} />
-        </>
-      )}
-      <RevokeWaiting tasks={open} on={on} />
+      {movable.length > 0 && [StartNow, Reschedule].map((Move) => <Move tasks={movable} on={targetOf(movable)} />)}
+      <RevokeWaiting tasks={open} on={targetOf(open)} />
     </Menu>
   );
 }

@@ -76,15 +76,13 @@ function adviceOf(why: Whereabouts): ComponentChildren {
   }
 }
 
-/** Returns the actions that end the task's wait. */
-export function remediesOf(
-  { task_id: id, waits_for: waitsFor, queue, place, worker, waiting_steps: steps }: Whereabouts,
-  on: string,
-): ComponentChildren[] {
-  if (waitsFor?.kind === 'recovery' && worker?.is_alive === false) return [<Requeue id={id} on={on} />];
+/** Returns the actions that end the task's wait. @param why - read with `actions=true` */
+export function remediesOf({ task_id: id, queue, actions = [] }: Whereabouts, on: string): ComponentChildren[] {
+  if (actions.includes('requeue')) return [<Requeue id={id} on={on} />];
   if (queue === null) return [];
-  if (waitsFor?.kind === 'queue-resume')
+  if (actions.includes('resume-queue'))
     return [<Action label="Resume the queue" on={queue} run={() => post(path`cluster/queues/${queue}/resume`)} />];
-  const isParked = waitsFor?.kind === 'time' && place === 'scheduled' && worker === null && steps === undefined;
-  return isParked ? [StartNow, Reschedule].map((Move) => <Move tasks={[{ id, queue }]} on={on} />) : [];
+  return actions.includes('reschedule')
+    ? [StartNow, Reschedule].map((Move) => <Move tasks={[{ id, queue }]} on={on} />)
+    : [];
 }

@@ -2,9 +2,9 @@ import { post, query, useApi } from '../api.ts';
 import type { ActionResult, Api, DeadLetter } from '../documents.ts';
 import { count, pluralize, shortId } from '../format.ts';
 import { Action, linked } from '../parts/action.tsx';
-import { Loaded, Page, RelativeTime } from '../parts/basics.tsx';
+import { Empty, Loaded, Page, RelativeTime } from '../parts/basics.tsx';
 import { linkToTasks, Shortfall } from '../parts/count.tsx';
-import { Pager, TextFilter, useSuggestions } from '../parts/filters.tsx';
+import { ActiveFilters, Pager, TextFilter, useSuggestions } from '../parts/filters.tsx';
 import { Menu } from '../parts/menu.tsx';
 import { Scope } from '../parts/scope.tsx';
 import { Advice } from '../parts/sentence.tsx';
@@ -26,7 +26,13 @@ export function DeadLetters({ params: { queue, cursor } }: Route) {
               <Shortfall listed={cursor === undefined && next_cursor === null ? letters.length : null}>
                 The others have been sent again or discarded since.
               </Shortfall>
-              <LetterTable letters={letters} />
+              {letters.length === 0 && queue !== undefined ? (
+                <Empty>
+                  No dead letter matches. <ActiveFilters />
+                </Empty>
+              ) : (
+                <LetterTable letters={letters} />
+              )}
               <Pager cursor={cursor} next={next_cursor} />
             </>
           )}
@@ -112,7 +118,7 @@ function LetterActions({ letters, on }: { letters: readonly DeadLetter[]; on: st
           label="Discard"
           on={on}
           isDangerous
-          asks="A discarded message is deleted. This cannot be undone."
+          asks="A discarded message is deleted, and its task leaves the errors unless it is a job. This cannot be undone."
           run={() => post('dead-letters/discard', { ids })}
         />
       </Menu>

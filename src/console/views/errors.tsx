@@ -4,7 +4,7 @@ import { count, pluralize } from '../format.ts';
 import { Card, Loaded, Page } from '../parts/basics.tsx';
 import { CoverageNotes, reachOf } from '../parts/coverage.tsx';
 import { ErrorGroups } from '../parts/error-groups.tsx';
-import { HistoryFilters, IntervalFilter, TextFilter } from '../parts/filters.tsx';
+import { ActiveFilters, HistoryFilters, IntervalFilter, TextFilter } from '../parts/filters.tsx';
 import { ANY_TIME, link, type Route } from '../route.ts';
 
 export function Errors({ params }: Route) {
@@ -17,6 +17,7 @@ export function Errors({ params }: Route) {
       {since !== undefined && (
         <a href={link('errors', { ...filter, since: ANY_TIME, until: undefined })}>Search the whole history</a>
       )}
+      <ActiveFilters />
     </>
   );
   return (

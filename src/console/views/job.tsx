@@ -5,8 +5,16 @@ import type { Api, Job, Whereabouts } from '../documents.ts';
 import { absolute, duration, formatValue, shortId } from '../format.ts';
 import { Caller } from '../parts/action.tsx';
 import { Card, Code, DetailList, Loaded, Page, RelativeTime } from '../parts/basics.tsx';
-import { canResume, JobActions } from '../parts/job-actions.tsx';
-import { JobLink, JobState, labelOfJob, Progress, successorSentences, waitText } from '../parts/job-parts.tsx';
+import { JobActions } from '../parts/job-actions.tsx';
+import {
+  JobLink,
+  JobState,
+  labelOfJob,
+  Progress,
+  Refusals,
+  successorSentences,
+  waitText,
+} from '../parts/job-parts.tsx';
 import { JobSteps } from '../parts/job-steps.tsx';
 import { Scope } from '../parts/scope.tsx';
 import { isEmpty } from '../parts/task-link.tsx';
@@ -22,7 +30,7 @@ const MAX_LOG_LINES = 200;
 
 export function JobView(route: Route) {
   const { id } = route;
-  const resource = useApi<Job>(path`jobs/${id}`, LIVE_MS);
+  const resource = useApi<Job>(path`jobs/${id}?actions=true`, LIVE_MS);
   const job = resource.data;
   const given = useApi<Api<'ArgumentsDocument'>>(path`jobs/${id}/arguments`, ARGUMENTS_EVERY_MS, job?.status).data;
   // A child's id is recorded before the child is stored, so the links can also change when its parent begins to wait.
@@ -35,7 +43,7 @@ export function JobView(route: Route) {
   const mayBeUnsent = resource.error?.status === 404 || (job?.status === 'failed' && job.created_at === null);
   // The answer names queues, workers and the tasks of others, which the role `user` may not see.
   const asksWhy = useContext(Caller).role !== 'user' && (mayBeUnsent || (job !== undefined && needsWorker(job)));
-  const search = useApi<Whereabouts>(asksWhy ? path`tasks/${id}/why` : null, SEARCH_EVERY_MS, job?.status);
+  const search = useApi<Whereabouts>(asksWhy ? path`tasks/${id}/why?actions=true` : null, SEARCH_EVERY_MS, job?.status);
   if (search.data?.blocked_by) return <TaskView {...route} />;
   const why = search.isStale || mayBeUnsent ? undefined : search.data;
   const isUndecided = asksWhy && mayBeUnsent && job !== undefined && !(search.data ?? search.error);
@@ -79,6 +87,7 @@ export function JobView(route: Route) {
       ) : (
         <Explanation why={why} noun="job" />
       )}
+      <Refusals job={job} />
       <JobSteps key={id} job={job} childJobs={links?.child_job_ids ?? []} />
       <Card title="Details">
         <DetailList
@@ -141,7 +150,7 @@ function Situation({ job, hasSavedNothing }: { job: Job; hasSavedNothing: boolea
     status === 'scheduled' && eta !== null && `It starts at ${absolute(eta)}.`,
     pause_requested && 'A pause is requested. It stops at its next pause point.',
     job.is_pause_final && 'The request cannot be withdrawn, but you can resume the job once it has stopped.',
-    canResume(job) && advice,
+    job.actions?.includes('resume') && advice,
     ...successorSentences(job),
   ].filter(Boolean);
   return sentences.length === 0 ? null : <p class="explanation">{sentences.map((each) => [each, ' '])}</p>;

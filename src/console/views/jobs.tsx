@@ -2,7 +2,7 @@ import { query, useApi } from '../api.ts';
 import type { Api } from '../documents.ts';
 import { pluralize, shortId } from '../format.ts';
 import { Loaded, Page, RelativeTime } from '../parts/basics.tsx';
-import { optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
+import { ActiveFilters, optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
 import { JobActions } from '../parts/job-actions.tsx';
 import { JobArguments } from '../parts/job-arguments.tsx';
 import { JobLink, JobState, labelOfJob, Progress, successorsOf, waitText } from '../parts/job-parts.tsx';
@@ -18,18 +18,27 @@ const WAIT_OPTIONS = [
   ['call', 'a task'],
   ['sleep', 'a time'],
 ] as const;
+const CONTINUED_OPTIONS = [
+  ['', 'any'],
+  ['false', 'no'],
+  ['true', 'yes'],
+] as const;
 const LIVE_MS = 2000;
 
 export function Jobs({ params }: Route) {
-  const { status, task_name, waits_for, waiting_step, cursor } = params;
-  const filters = { status, task_name, waits_for, waiting_step };
-  const page = useApi<Api<'JobListDocument'>>(`jobs${query({ ...filters, cursor, limit: '50' })}`, LIVE_MS);
+  const { status, task_name, waits_for, waiting_step, continued, cursor } = params;
+  const filters = { status, task_name, waits_for, waiting_step, continued };
+  const page = useApi<Api<'JobListDocument'>>(
+    `jobs${query({ ...filters, cursor, limit: '50', actions: 'true' })}`,
+    LIVE_MS,
+  );
   const names = useApi<Api<'TasksDocument'>>('tasks', 60_000).data?.tasks;
   const steps = new Set(page.data?.jobs.flatMap(({ waiting }) => waiting?.steps.map(({ name }) => name) ?? []));
   return (
     <Page title="Jobs">
       <div class="filters" role="search">
         <SelectFilter name="status" label="Status" value={status} options={STATUS_OPTIONS} />
+        <SelectFilter name="continued" label="Resumed or restarted" value={continued} options={CONTINUED_OPTIONS} />
         <SelectFilter name="waits_for" label="Waits for" value={waits_for} options={WAIT_OPTIONS} />
         <TextFilter
           name="waiting_step"
@@ -50,7 +59,9 @@ export function Jobs({ params }: Route) {
                 keyOf={({ job_id }) => job_id}
                 empty={
                   query(filters) !== '' ? (
-                    'No jobs match these filters.'
+                    <>
+                      No jobs match these filters. <ActiveFilters />
+                    </>
                   ) : (
                     <>
                       No jobs found. Give a task the option <SettingLink name="job">job: true</SettingLink>, or create a

@@ -43,12 +43,12 @@ function LimitCard({ limit }: { limit: Limit }) {
       <Action
         label="Change"
         on={name}
-        asks="The change applies to all workers and persists across restarts. An empty field means no limit, and with 0 at once no task starts."
+        asks="The change applies to all workers and persists across restarts. An empty field means no limit. To stop the tasks, pause their queue."
         run={(values) => change(limit, values)}
       >
         <label>
           Tasks at once
-          <input name="concurrency" type="number" min={0} defaultValue={String(concurrency ?? '')} />
+          <input name="concurrency" type="number" min={1} defaultValue={String(concurrency ?? '')} />
         </label>
         <label>
           Rate

@@ -1,9 +1,9 @@
 import { path, post, query, useApi } from '../api.ts';
 import type { ActionResult, Api, Schedule } from '../documents.ts';
 import { count, duration, pluralize } from '../format.ts';
-import { Action, forEach, NoAction } from '../parts/action.tsx';
+import { Action, forEach, NoAction, useTarget } from '../parts/action.tsx';
 import { Card, Empty, Loaded, Page, RelativeTime, State, Unknown } from '../parts/basics.tsx';
-import { TextFilter } from '../parts/filters.tsx';
+import { ActiveFilters, TextFilter } from '../parts/filters.tsx';
 import { Menu } from '../parts/menu.tsx';
 import { Advice, SettingLink } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
@@ -16,6 +16,11 @@ const BEAT = {
 };
 
 const PAGE_SIZE = 200;
+const SMALLER_UNITS: Partial<Record<string, [number, string]>> = {
+  minute: [60, 'seconds'],
+  hour: [60, 'minutes'],
+  day: [24, 'hours'],
+};
 
 export function Schedules({ params: { search, cursor } }: Route) {
   const offset = Number(cursor) || 0;
@@ -35,7 +40,9 @@ export function Schedules({ params: { search, cursor } }: Route) {
               <Advice>{beat.detail}</Advice>
             </p>
             {schedules.length === 0 && (search !== undefined || total > 0) ? (
-              <Empty>{total > 0 ? 'This page has no entries.' : 'No entry has such a name.'}</Empty>
+              <Empty>
+                {total > 0 ? 'This page has no entries.' : 'No entry has such a name.'} <ActiveFilters />
+              </Empty>
             ) : (
               <ScheduleTable key={`${offset} ${search}`} schedules={schedules} />
             )}
@@ -136,12 +143,11 @@ function ScheduleTable({ schedules }: { schedules: readonly Schedule[] }) {
 /** Shortens Celery's text of a schedule, such as `<freq: 15.00 minutes>`. */
 function Timing({ schedule }: { schedule: string }) {
   const [, amount, unit] = /^<freq: ([\d.]+) (\w+)>$/u.exec(schedule) ?? [];
-  if (unit !== undefined)
-    return (
-      <>
-        every {Number(amount)} {unit}
-      </>
-    );
+  if (unit !== undefined) {
+    // Celery rounds to two decimals, so a fraction is given in the next smaller unit.
+    const [factor, smaller] = Number.isInteger(Number(amount)) ? [] : (SMALLER_UNITS[unit.replace(/s$/u, '')] ?? []);
+    return <>every {factor ? `${Math.round(Number(amount) * factor)} ${smaller}` : `${Number(amount)} ${unit}`}</>;
+  }
   const [, fields, zone] = /^<crontab: (.*) \(m\/h\/dM\/MY\/d\)(.*)>$/u.exec(schedule) ?? [];
   if (fields === undefined) return <code>{schedule.replace(/^<|>$/gu, '')}</code>;
   return (
@@ -153,7 +159,7 @@ function Timing({ schedule }: { schedule: string }) {
 }
 
 function Outcome({ entry: { latest_outcome: run } }: { entry: Schedule }) {
-  if (run === null) return <Unknown why="No event shows how this task ended last" />;
+  if (run === null) return <Unknown why="No event shows how the latest run of this entry ended" />;
   return (
     <a href={link('tasks', run.id)} title={run.exception ?? undefined}>
       <State of={run.state} /> <RelativeTime time={run.time} />
@@ -161,43 +167,39 @@ function Outcome({ entry: { latest_outcome: run } }: { entry: Schedule }) {
   );
 }
 
-/** Offers each action that applies to all of the entries. */
+/** Offers each action for those of the entries that allow it. */
 function EntryActions({ entries, on }: { entries: readonly Schedule[]; on: string }) {
-  const run = (verb: string, done: string) => (): Promise<ActionResult> =>
-    forEach(entries, ({ name }) => post(path`schedules/${name}/${verb}`), {
-      noun: 'schedule',
-      done,
-      linkTo: () => link('schedules'),
-    });
-  const canDisable = entries.every(({ can_disable }) => can_disable);
-  const canRun = entries.every(({ can_run }) => can_run);
-  if (!canRun && !canDisable)
+  const targetOf = useTarget('schedule', on);
+  const offer = (label: string, verb: string, done: string, chosen: readonly Schedule[], asks?: string) => {
+    const run = (): Promise<ActionResult> =>
+      forEach(chosen, ({ name }) => post(path`schedules/${name}/${verb}`), {
+        noun: 'schedule',
+        done,
+        linkTo: () => link('schedules'),
+      });
+    return chosen.length > 0 && <Action label={label} on={targetOf(chosen)} asks={asks} run={run} />;
+  };
+  const runnable = entries.filter(({ can_run }) => can_run);
+  const switchable = entries.filter(({ can_disable }) => can_disable);
+  if (runnable.length + switchable.length === 0)
     return (
       <NoAction>
-        The manager does not know the arguments of all these entries, and can disable only those of redbeat.
+        The manager does not know the arguments of these entries, and can disable only those of redbeat.
       </NoAction>
     );
+  const tasks = runnable.map(({ task }) => task).join(', ');
+  const [enabled, disabled] = [switchable.filter((each) => each.enabled), switchable.filter((each) => !each.enabled)];
   return (
     <Menu on={on}>
-      {canRun && (
-        <Action
-          label="Run now"
-          on={on}
-          asks={`This sends ${entries.map(({ task }) => task).join(', ')} now. The schedule stays as it is.`}
-          run={run('run', 'sent')}
-        />
+      {offer('Run now', 'run', 'sent', runnable, `This sends ${tasks} now. The schedule stays as it is.`)}
+      {offer(
+        'Disable',
+        'disable',
+        'disabled',
+        enabled,
+        'Beat sends no task for a disabled schedule until you enable it again.',
       )}
-      {canDisable && entries.some(({ enabled }) => enabled) && (
-        <Action
-          label="Disable"
-          on={on}
-          asks="Beat sends no task for a disabled schedule until you enable it again."
-          run={run('disable', 'disabled')}
-        />
-      )}
-      {canDisable && entries.some(({ enabled }) => !enabled) && (
-        <Action label="Enable" on={on} run={run('enable', 'enabled')} />
-      )}
+      {offer('Enable', 'enable', 'enabled', disabled)}
     </Menu>
   );
 }

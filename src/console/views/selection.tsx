@@ -16,7 +16,7 @@ export function Selection({ params: { ids: text, cursor } }: Route) {
   const all = parseIds(text);
   const start = Number(cursor) || 0;
   const ids = all.slice(start, start + PAGE_SIZE);
-  const route = `history/tasks?${new URLSearchParams(ids.map((id) => ['id', id])).toString()}`;
+  const route = `history/tasks?actions=true&${new URLSearchParams(ids.map((id) => ['id', id])).toString()}`;
   const page = useApi<Api<'PastTaskList'>>(ids.length === 0 ? null : route);
   return (
     <Page title="Counted tasks">

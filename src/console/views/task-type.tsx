@@ -143,7 +143,7 @@ function Charts({ row, statistics: { from, step, coverage } }: { row: TaskFigure
 function Latest({ name, since }: { name: string; since: string }) {
   const groups =
     useApi<Api<'ErrorGroupList'>>(`history/error-groups${query({ name, since })}`, 10_000).data?.groups ?? [];
-  const latest = useApi<Api<'PastTaskList'>>(`history/tasks${query({ name, limit: '10' })}`, 5000);
+  const latest = useApi<Api<'PastTaskList'>>(`history/tasks${query({ name, limit: '10', actions: 'true' })}`, 5000);
   return (
     <>
       <Steady>

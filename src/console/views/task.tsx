@@ -2,20 +2,21 @@ import type { ComponentChildren } from 'preact';
 import { path, useApi } from '../api.ts';
 import type { Api, Job, Task, Whereabouts } from '../documents.ts';
 import { pluralize } from '../format.ts';
+import { Warning } from '../parts/action.tsx';
 import { Card, Code, DetailList, Loaded, Page, State, Unknown } from '../parts/basics.tsx';
 import { Blocker } from '../parts/blocker.tsx';
 import { Canvas } from '../parts/canvas.tsx';
 import { linkToTasks } from '../parts/count.tsx';
 import { Unknowns } from '../parts/coverage.tsx';
-import { canResume, Restart, Resume } from '../parts/job-actions.tsx';
-import { successorSentences } from '../parts/job-parts.tsx';
+import { JobActions } from '../parts/job-actions.tsx';
+import { labelOfJob, Refusals, successorSentences } from '../parts/job-parts.tsx';
 import { Menu } from '../parts/menu.tsx';
 import { QueueLink } from '../parts/queue-parts.tsx';
-import { canRerun, isChordError, Rerun } from '../parts/rerun-actions.tsx';
+import { Rerun } from '../parts/rerun-actions.tsx';
 import { Scope } from '../parts/scope.tsx';
 import { SendTask } from '../parts/send-task.tsx';
-import { Sentence } from '../parts/sentence.tsx';
-import { isRevocable, Revoke, RevokeLost, RevokeWaiting } from '../parts/task-actions.tsx';
+import { Advice, Sentence } from '../parts/sentence.tsx';
+import { Revoke, RevokeLost, RevokeWaiting } from '../parts/task-actions.tsx';
 import { isEmpty, TaskLink } from '../parts/task-link.tsx';
 import { linksOf } from '../parts/task-phrases.ts';
 import { durationOf, Timeline } from '../parts/timeline.tsx';
@@ -24,17 +25,13 @@ import { link, type Route } from '../route.ts';
 import { useSteady } from '../steady.ts';
 
 const MAX_BLOCKING_SHOWN = 10;
-const LOST_PART_ADVICE =
-  'Its chord cannot succeed, because the lost message had its body. Revoke this task to end the chord, so that a caller ' +
-  'that waits for it gets an error. Then send the whole chord again. Running only this task again does not run the ' +
-  'body, and can leave that caller waiting.';
 
 export function TaskView({ id }: Route) {
   const recorded = useApi<Api<'PastTaskDocument'>>(path`history/tasks/${id}`);
   const task = recorded.data?.task;
   // Both searches begin when the recorded state is known, and run again at once when the state changes.
-  const searchRoute = (search: string) => ((recorded.data ?? recorded.error) ? path`tasks/${id}/${search}` : null);
-  const why = useApi<Whereabouts>(searchRoute('why'), SEARCH_EVERY_MS, task?.state);
+  const searchRoute = (search: string) => ((recorded.data ?? recorded.error) ? path`tasks/${id}/` + search : null);
+  const why = useApi<Whereabouts>(searchRoute('why?actions=true'), SEARCH_EVERY_MS, task?.state);
   const state = why.data?.task_state ?? task?.state ?? null;
   const related = useApi<Api<'WorkflowDocument'>>(searchRoute('workflow'), SEARCH_EVERY_MS, state);
   const workflow = related.data;
@@ -46,24 +43,15 @@ export function TaskView({ id }: Route) {
   const name = knownName ?? 'Task';
   const queue = task?.queue ?? why.data?.queue ?? null;
   const blocker = why.data?.blocked_by;
-  const hasChordFailed = isChordError(why.data?.exception ?? null);
+  const hasChordFailed = /^ChordError\(["']Dependency /u.test(why.data?.exception ?? '');
   const isExplained = why.data?.waits_for?.kind === 'chord' || (blocker !== undefined && !hasChordFailed);
   // A task that has not run has only a copy of its blocker's error. So if no worker is recorded, wait for the search to
   // show whose error it is.
   const isUndecided = state === 'FAILURE' && !task?.worker && !(why.data ?? why.error);
   const hasOwnError = !blocker && !isUndecided;
   const exception = state === 'SUCCESS' || !hasOwnError ? null : (task?.exception ?? why.data?.exception ?? null);
-  const isLostPart =
-    state === 'LOST' &&
-    workflow?.chords.some(({ group_id, size }) => group_id === drawn?.group_id && size !== null) === true;
-  // The main action depends on these searches, and must not change under the pointer.
-  const { data, error } = state === 'LOST' ? related : state === 'FAILURE' ? recorded : why;
-  // This route answers for any task with a stored state, but only a job has a time of creation.
-  const hasFailed = state === 'FAILURE' || state === 'LOST';
-  const stored = useApi<Job>(hasFailed || why.data?.resumed_as ? path`jobs/${id}` : null, SEARCH_EVERY_MS);
-  const job = stored.data?.created_at == null ? undefined : stored.data;
-  const isKnown = state !== null && !isUndecided && (data ?? error) && (!hasFailed || (stored.data ?? stored.error));
-  const [main, ...others] = isKnown ? actionsOf({ id, name, state, queue, task, job, isLostPart, why: why.data }) : [];
+  const job = useApi<Job>(why.data?.is_job ? path`jobs/${id}?actions=true` : null, undefined, state).data;
+  const [main, ...others] = why.data === undefined ? [] : actionsOf(why.data, { name, queue, task });
   return (
     <Page
       title={name}
@@ -76,11 +64,19 @@ export function TaskView({ id }: Route) {
         )
       }
       actions={
-        main && (
+        job !== undefined ? (
           <>
             {main}
-            <Menu on={name}>{others}</Menu>
+            {others}
+            <JobActions jobs={[job]} on={labelOfJob(job)} />
           </>
+        ) : (
+          main && (
+            <>
+              {main}
+              <Menu on={name}>{others}</Menu>
+            </>
+          )
         )
       }
     >
@@ -100,8 +96,13 @@ export function TaskView({ id }: Route) {
           <a href={link('jobs', id)}>Open the job</a>
         </p>
       )}
+      {job !== undefined && <Refusals job={job} />}
+      {why.data?.warnings?.map((text) => (
+        <Warning>
+          <Advice>{text}</Advice>
+        </Warning>
+      ))}
       {blocker && <Blocker key={blocker.task_id} of={blocker} isFinal={hasChordFailed} />}
-      {isLostPart && <p class="hint">{LOST_PART_ADVICE}</p>}
       {!isUndecided && (!isUnsent || task?.steps.some(({ is_derived }) => !(blocker && is_derived))) && (
         <Card title="Timeline">
           {recorded.error?.status === 404 || task?.steps.length === 0 ? (
@@ -142,42 +143,27 @@ export function TaskView({ id }: Route) {
   );
 }
 
-interface Situation {
-  readonly id: string;
-  readonly name: string;
-  readonly state: Task['state'];
-  readonly queue: string | null;
-  readonly task: Task | undefined;
-  readonly why: Whereabouts | undefined;
-  /** Set if the task is a job that has failed, was lost or was resumed. */
-  readonly job: Job | undefined;
-  /** True if the task was lost, and a chord still waits for it. */
-  readonly isLostPart: boolean;
-}
-
-/** Returns the actions that apply to the task, the main one first. */
-function actionsOf({ id, name, state, queue, task, job, why, isLostPart }: Situation): ComponentChildren[] {
-  if (state === 'FAILURE' && why?.blocked_by) return [];
-  if (job?.status === 'failed')
-    return (canResume(job) ? [Resume, Restart] : [Restart]).map((Again) => <Again jobs={[job]} on={name} />);
-  if (state === 'LOST' && task === undefined) return [];
-  const known = task ?? { id, name: why?.task_name, args: null, kwargs: null, worker: null };
-  if (canRerun({ state, worker: known.worker, exception: task?.exception ?? why?.exception ?? null })) {
-    const revoke = state === 'LOST' && <RevokeLost id={id} on={name} />;
-    const again = [
-      <Rerun task={known} on={name} />,
-      <SendTask name={known.name ?? ''} queue={queue ?? ''} replaced={known} />,
-    ];
-    return isLostPart ? [revoke, ...again] : [...again, revoke];
-  }
-  if (!isRevocable(state) || why?.will_be_discarded) return [];
-  const hasStarted = state === 'STARTED' || state === 'PAUSED';
-  const revoke = hasStarted ? (
-    <Revoke choice={{ ids: [id] }} on={name} />
-  ) : (
-    <RevokeWaiting tasks={[{ id, queue }]} on={name} />
-  );
-  return [...(why === undefined ? [] : remediesOf(why, name)), revoke];
+/** Returns the buttons of the actions that the task allows, the main one first. */
+function actionsOf(
+  why: Whereabouts,
+  known: { name: string; queue: string | null; task: Task | undefined },
+): ComponentChildren[] {
+  const { task_id: id, task_state: state, actions = [] } = why;
+  const { name, queue, task = { id, name: why.task_name, args: null, kwargs: null } } = known;
+  const revoke =
+    state === 'LOST' ? (
+      <RevokeLost id={id} on={name} />
+    ) : state === 'STARTED' ? (
+      <Revoke choice={{ ids: [id] }} on={name} />
+    ) : (
+      <RevokeWaiting tasks={[{ id, queue }]} on={name} />
+    );
+  const buttons: Partial<Record<string, ComponentChildren>> = {
+    rerun: <Rerun task={task} on={name} />,
+    send: <SendTask name={task.name ?? ''} queue={queue ?? ''} replaced={task} />,
+    revoke,
+  };
+  return [...remediesOf(why, name), ...actions.flatMap((action) => buttons[action] ?? [])];
 }
 
 function Details(props: { id: string; task: Task | undefined; why: Whereabouts | undefined; isUnsent: boolean }) {

@@ -1,10 +1,12 @@
-import { query, useApi } from '../api.ts';
-import type { Api, Coverage } from '../documents.ts';
-import { pluralize, duration } from '../format.ts';
+import { useEffect } from 'preact/hooks';
+import { path, query, useApi } from '../api.ts';
+import type { Api, Coverage, Task, Whereabouts } from '../documents.ts';
+import { pluralize, duration, shortId } from '../format.ts';
 import { Card, Loaded, Page, State, Steady } from '../parts/basics.tsx';
 import { Count, Shortfall } from '../parts/count.tsx';
 import { CoverageNotes, reachOf } from '../parts/coverage.tsx';
 import {
+  ActiveFilters,
   HistoryFilters,
   IntervalFilter,
   LinkedFilter,
@@ -17,9 +19,10 @@ import { Menu } from '../parts/menu.tsx';
 import { RerunAll } from '../parts/rerun-actions.tsx';
 import { SendTask } from '../parts/send-task.tsx';
 import { SettingLink } from '../parts/sentence.tsx';
-import { isRevocable, Revoke } from '../parts/task-actions.tsx';
+import { isOpen, Revoke } from '../parts/task-actions.tsx';
 import { TaskTable } from '../parts/task-table.tsx';
 import { WaitingTasks } from '../parts/waiting-tasks.tsx';
+import { SEARCH_EVERY_MS } from '../parts/whereabouts.tsx';
 import { ANY_TIME, link, type Route } from '../route.ts';
 
 // prettier-ignore
@@ -42,7 +45,13 @@ export function Tasks({ params }: Route) {
   const state = params['state']?.toUpperCase();
   const step = params['step']?.toUpperCase();
   const filter = { search, state, step, name, queue, worker, since, until, error, group, min_runtime, lacks };
-  const page = useApi<Api<'PastTaskList'>>(`history/tasks${query({ ...filter, cursor, limit: '50' })}`);
+  const page = useApi<Api<'PastTaskList'>>(
+    `history/tasks${query({ ...filter, cursor, limit: '50', actions: 'true' })}`,
+  );
+  useTaskWithId(
+    Object.values({ ...filter, search: '', since: '' }).some(Boolean) ? undefined : search,
+    page.data?.tasks,
+  );
   return (
     <Page title="Tasks" actions={<SendTask />}>
       <div class="filters" role="search">
@@ -101,7 +110,7 @@ export function Tasks({ params }: Route) {
                 </a>
               )}
               {failed > 0 && <RerunAll total={failed} jobs={jobs} choice={choice} />}
-              {isRevocable(state ?? '') && (
+              {isOpen(state ?? '') && (
                 <Menu on={all}>
                   <Revoke label="Revoke all" on={all} choice={choice} />
                 </Menu>
@@ -144,6 +153,19 @@ export function Tasks({ params }: Route) {
   );
 }
 
+/** Hook that opens the page of the task whose whole id was searched for. The history lacks a task that was not sent. */
+function useTaskWithId(search: string | undefined, matches: readonly Task[] | undefined): void {
+  const isWord = search !== undefined && /^\S+$/u.test(search);
+  // Finding a task reads all queues, so a word that matches other tasks is not looked up unless it is a UUID.
+  const mayBeId =
+    isWord && (shortId(search) !== search || matches?.length === 0 || matches?.some(({ id }) => id === search));
+  const why = useApi<Whereabouts>(mayBeId ? path`tasks/${search}/why` : null, 4 * SEARCH_EVERY_MS).data;
+  const id = why !== undefined && (why.place !== 'unknown' || why.task_state !== null) ? why.task_id : null;
+  useEffect(() => {
+    if (id !== null) location.replace(link('tasks', id));
+  }, [id]);
+}
+
 const isBefore = (until: string | undefined, { since }: Coverage): boolean =>
   Date.parse(until ?? '') < (since === null ? Infinity : Date.parse(since));
 
@@ -177,7 +199,6 @@ function Outcomes(props: { runs: number; byState: Readonly<Record<string, number
 }
 
 function NoTasks({ filter }: { filter: Route['params'] }) {
-  const { search = '' } = filter;
   const all = link('tasks', { since: ANY_TIME });
   if (filter['since'] !== undefined && !Object.values({ ...filter, since: undefined }).some(Boolean))
     return (
@@ -188,13 +209,7 @@ function NoTasks({ filter }: { filter: Route['params'] }) {
     );
   return Object.values(filter).some(Boolean) ? (
     <>
-      No task matches in the history. <a href={all}>Clear the filters</a>
-      {/^\S+$/u.test(search) && (
-        <>
-          , or <a href={link('tasks', search)}>look up this text as a task id</a>
-        </>
-      )}
-      .
+      No task matches in the history. <a href={all}>Clear the filters</a>. <ActiveFilters />
     </>
   ) : (
     <>

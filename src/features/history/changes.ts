@@ -46,6 +46,7 @@ const NAMES = {
   parent_id: 'parentId',
   celeriac_group: 'groupId',
   celeriac_chord_body: 'bodyId',
+  celeriac_periodic_task: 'periodicTask',
 } as const;
 
 const REVOKE_FLAGS = [

@@ -28,6 +28,7 @@ const FIELDS = Object.entries({
   parentId: isText,
   groupId: isText,
   bodyId: isText,
+  periodicTask: isText,
   runtime: Number.isFinite,
   retries: Number.isFinite,
   sentAtMs: (value) => typeof value === 'number' && !Number.isNaN(new Date(value).getTime()),

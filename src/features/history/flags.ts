@@ -7,8 +7,9 @@ import type { HistoryKeys } from './keys.ts';
  * - `lost-part`: it was lost, and its chord has counted it as failed. The value is the group's id.
  * - `rerun`: it was sent again. The value is the time of its last rerun, in Unix milliseconds.
  * - `after-purged`: it has failed because an earlier task of its chain was purged. The value is that task's id.
+ * - `discarded`: its dead letter was discarded
  */
-export type Flag = 'revoked' | 'lost-part' | 'rerun' | 'after-purged';
+export type Flag = 'revoked' | 'lost-part' | 'rerun' | 'after-purged' | 'discarded';
 
 const FLAG_SECONDS = 7 * 86_400;
 

@@ -77,6 +77,8 @@ export interface TaskFacts {
   groupId?: string;
   /** If the task is a part of a chord, the id of the chord's body. */
   bodyId?: string;
+  /** The entry of a schedule that sent the task. Known only if beat has named it, and a celeriac worker has had the task. */
+  periodicTask?: string;
   /** Why the task is REVOKED, unless it was simply revoked. */
   revokeReason?: 'expired' | 'terminated' | 'duplicate';
 }

@@ -30,6 +30,7 @@ const NOTES = {
   terminated: 'It was terminated while it ran.',
   duplicate: 'It was dropped as a duplicate of a task with the same unique key.',
   purged: 'Its queue was purged.',
+  discarded: 'It has failed, and its dead letter was discarded.',
 };
 
 /** A code that says how a task's state is known, or why the task is REVOKED. */

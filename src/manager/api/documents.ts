@@ -57,6 +57,13 @@ const jobWaiting = z.object({
   until: nullableString.describe('When the job runs again at the latest'),
 });
 
+const refusal = z.string().optional();
+
+const taskActions = z
+  .array(z.enum(['rerun', 'requeue', 'resume-queue', 'reschedule', 'revoke', 'send']))
+  .optional()
+  .describe('With actions=true: those that the task allows now, the main one first. send: a new task can replace it');
+
 export const JobDocument = z
   .object({
     job_id: z.string(),
@@ -94,6 +101,15 @@ export const JobDocument = z
     replaced_by_restart: z.literal(true).optional().describe('Set if the job in resumed_as runs from the beginning'),
     restarted_as: nullableString.describe('The last job that ran this one again, after it had finished'),
     new_job_id: z.string().optional().describe('After resume and restart: the id of this new job'),
+    repeated: z.literal(true).optional().describe('After restart: set if an earlier restart has created this job'),
+    actions: z
+      .array(z.enum(['pause', 'withdraw', 'resume', 'restart', 'cancel']))
+      .optional()
+      .describe('With actions=true: those that would change the job now. withdraw: a resume withdraws its pause'),
+    refusals: z
+      .object({ resume: refusal, restart: refusal })
+      .optional()
+      .describe('With actions=true: why a job that has stopped cannot be resumed or restarted'),
     warnings: z
       .array(z.string())
       .optional()
@@ -270,6 +286,7 @@ const Blocker = z
     state: state.nullable(),
     is_job: z.boolean(),
     restarted_as: z.string().optional(),
+    actions: taskActions,
   })
   .meta({ id: 'Blocker' });
 
@@ -300,6 +317,15 @@ export const WhereaboutsDocument = z
     dead_letter: z.object({ id: z.string(), reason: z.string() }).nullable(),
     resumed_as: nullableString,
     restarted_as: z.string().optional(),
+    is_job: z
+      .literal(true)
+      .optional()
+      .describe('With actions=true: set for a job. GET /jobs/{id} has its other actions'),
+    actions: taskActions,
+    warnings: z
+      .array(z.string())
+      .optional()
+      .describe('With actions=true: why the task cannot run again or should not, or how its workflow can go on'),
     gave_up: z
       .array(z.object({ place: z.enum(PLACES), queue: nullableString, looked: z.int() }))
       .describe('Where the search stopped before the end'),
@@ -413,6 +439,7 @@ export const PastTask = z
     root_id: z.string(),
     parent_id: stringOrAbsent,
     is_job: isFailedJob,
+    actions: taskActions,
     steps: z.array(
       z.object({
         state,
@@ -665,6 +692,10 @@ export const WaitingTaskList = z.object({
     .describe('The queues may come from an earlier scan, which lacks a new one that no setting or worker names'),
 });
 
+export const DueLater = z.object({
+  notice: nullableString.describe('How many of the messages that a purge would delete are due later. Null if none is'),
+});
+
 export const QueueSample = z.object({
   total: z.int().describe('Messages that are queued or wait for a limit'),
   sampled: z.int(),
@@ -847,7 +878,7 @@ const Schedule = z.object({
   overdue_seconds: z.int().nullable().describe('Null if it is not overdue, or if its last run is unknown'),
   latest_outcome: PastTask.pick({ id: true, state: true, time: true, exception: true })
     .nullable()
-    .describe('The latest ended run of a task with this name, from any sender; null if that is unknown'),
+    .describe("The entry's latest ended run; null if that is unknown"),
 });
 
 export const ScheduleList = z.object({

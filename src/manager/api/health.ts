@@ -2,6 +2,8 @@
 import type { Celeriac } from '../../app/app.ts';
 import { describeSchedule } from '../../beat/overview.ts';
 import { readReports } from '../../beat/reports.ts';
+import { brokerSettings } from '../../broker/base/settings.ts';
+import { RunRecords } from '../../broker/leases/run-records.ts';
 import { mayBeAlive } from '../../broker/places/members.ts';
 import { RedisReplyError } from '../../errors.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
@@ -206,7 +208,8 @@ export class Health {
 
 /**
  * Finds the chords that cannot finish, because a part was lost with its worker. Such a chord fails once the part is
- * rerun or revoked. A chord whose part is merely slow or waiting may still finish, and is not reported.
+ * rerun or revoked. A chord whose part is merely slow or waiting may still finish, and is not reported. Neither is one
+ * whose part has a run record, from which a rerun completes the chord.
  */
 async function hungChords(app: Celeriac, past: Past, workers: readonly DepartedWorker[]): Promise<HungChord[]> {
   const tasks = workers.flatMap((worker) => worker.tasks).filter(({ state }) => state === 'LOST');
@@ -214,6 +217,7 @@ async function hungChords(app: Celeriac, past: Past, workers: readonly DepartedW
   const lost = new Map(tasks.filter(({ id }) => !counted.has(id)).map(({ id, name }) => [id, name]));
   const backend = await app.backend();
   if (lost.size === 0 || !backend.isEnabled) return [];
+  for (const { id } of await new RunRecords(app.broker, brokerSettings(app.config, 'read').keys).all()) lost.delete(id);
   const metas = await backend.fetchMany([...lost.keys()]);
   const groups = new Map<string, HungChord>();
   for (const [at, [id, name]] of [...lost].entries()) {

@@ -107,7 +107,7 @@ export interface TaskSymptoms {
   readonly running: readonly { readonly id: string; readonly sinceMs: number; readonly worker?: string | null }[];
   /** When each call that no other task has sent was first seen, in ascending order. */
   readonly arrivals?: readonly number[];
-  readonly latest: LatestOutcome | null;
+  readonly latest: readonly LatestOutcome[];
   /** From the statistics, if they reach further back than `runs`. */
   readonly usual: Usual | null;
 }

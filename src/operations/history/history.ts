@@ -11,6 +11,7 @@ import { readCounters, type MinuteCounts } from '../../features/history/counters
 import { readCoverage, type Coverage } from '../../features/history/coverage.ts';
 import { groupFailures, type FailureGroup } from '../../features/history/error-groups.ts';
 import { Failures } from '../../features/history/failures.ts';
+import { failureEraser } from '../../features/history/forget-failure.ts';
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { Flags } from '../../features/history/flags.ts';
 import { FILTER_FIELDS, matcherOf, pageOf, stepCounterOf, type TaskFilter } from '../../features/history/query.ts';
@@ -39,7 +40,7 @@ import { ContinuedJobs } from './continued-jobs.ts';
 import { departedWorkers, type DepartedWorker } from './departed-workers.ts';
 import type { HistoryPorts } from '../rerun/ports.ts';
 import type { Rerun, RerunOptions } from '../rerun/rerun.ts';
-import type { Searches } from '../rerun/rerun-plan.ts';
+import type { RerunPorts, Searches } from '../rerun/rerun-plan.ts';
 import { SourceQueues } from '../rerun/source-queues.ts';
 import { TaskStates, type WatchPorts } from './task-states.ts';
 import { checkScope } from '../../tasks/context/passed-headers.ts';
@@ -426,6 +427,38 @@ export class TaskHistory {
     return requeueTask({ ...this.#ports(), historyKeys, failures }, letter);
   }
 
+  /**
+   * Takes tasks whose dead letters were discarded out of the lists of failures. A job stays, because it can be resumed, and
+   * so does a task that has failed again since, with a message of its own.
+   * @internal
+   */
+  async noteDiscarded(taskIds: readonly string[]): Promise<void> {
+    const { redis, keys, states, failures } = await this.#refresh();
+    const erase = failureEraser(this.#ports().app);
+    for (const { id, state, isJob } of await this.withContinuedJobs(
+      taskIds.flatMap((each) => states.get(each) ?? []),
+      false,
+    )) {
+      const kept = failures.all.get(id);
+      if (state !== 'FAILURE' || isJob || (kept !== undefined && kept.withoutMessage !== 'dead-letter')) continue;
+      await states.noteAction(id, 'REVOKED', 'discarded', () => erase(id));
+      await new Flags(redis, keys).set('discarded', id);
+    }
+  }
+
+  /**
+   * Returns a function that throws what a rerun of a task would. It relies on the history for whether the task is lost,
+   * because asking the workers takes seconds.
+   * @internal
+   */
+  rerunChecker(check: (taskName: string) => void): (taskId: string, isLost: boolean) => Promise<void> {
+    const searches = this.#searches();
+    return async (taskId, isLost) => {
+      const { planRerun } = await import('./on-demand.ts');
+      check((await planRerun(this.#rerunPorts(searches), taskId, {}, isLost)).taskName);
+    };
+  }
+
   /** Returns why `app.deadLetters` must not requeue this task, or null if it may. @internal */
   async whyObsolete(taskId: string): Promise<string | null> {
     const { whyObsolete } = await import('./on-demand.ts');
@@ -442,13 +475,17 @@ export class TaskHistory {
     return { sourceQueues: new SourceQueues(ports), deadLetters: ports.app.deadLetters.finder() };
   }
 
-  async #rerun(taskId: string, options: RerunOptions, searches: Searches): Promise<Rerun> {
-    const { rerun } = await import('./on-demand.ts');
-    const { keys, failures, recorded: known, states } = this.#sources();
+  #rerunPorts(searches: Searches): RerunPorts {
+    const { keys, failures, recorded: known } = this.#sources();
     const recorded = async (id: string): Promise<TaskRecord | undefined> =>
       known.get(id) ?? (await this.#refresh()).recorded.get(id);
-    const send = (): Promise<Rerun> =>
-      rerun({ ...this.#ports(), historyKeys: keys, failures, recorded, ...searches }, taskId, options);
+    return { ...this.#ports(), historyKeys: keys, failures, recorded, ...searches };
+  }
+
+  async #rerun(taskId: string, options: RerunOptions, searches: Searches): Promise<Rerun> {
+    const { rerun } = await import('./on-demand.ts');
+    const { states } = this.#sources();
+    const send = (): Promise<Rerun> => rerun(this.#rerunPorts(searches), taskId, options);
     return options.dryRun === true ? send() : states.noteAction(taskId, 'PENDING', 'resent', send);
   }
 

@@ -57,6 +57,12 @@ export async function chordAwaiting(
   return { groupId, bodyId: bodyIdOf(past, groupId) };
 }
 
+/** True if a chord waits for this lost task, and no message is left with which it could complete. */
+export async function awaitsLostPart(ports: OperationsPorts, id: string): Promise<boolean> {
+  const [recorded, { groupId }] = await Promise.all([recordedMessageOf(ports, id), storedState(ports, id)]);
+  return recorded === null && (await chordAwaiting(ports, id, groupId)) !== null;
+}
+
 /** Can be repeated, also after an interruption. */
 export async function failLostPart(
   ports: OperationsPorts,

@@ -12,6 +12,7 @@ import { reopenChords } from '../../canvas/follow-ups/reopen-chords.ts';
 import { unsentTasks, type UnsentTask } from '../../canvas/follow-ups/unsent-tasks.ts';
 import { InputError } from '../../errors.ts';
 import type { Failure, Failures } from '../../features/history/failures.ts';
+import { Flags } from '../../features/history/flags.ts';
 import type { HistoryKeys } from '../../features/history/keys.ts';
 import type { RerunMessage, RerunSource } from '../../features/history/scripts.ts';
 import { decodeEnvelope, encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
@@ -109,8 +110,16 @@ const HELD_NOTE =
 const SCHEDULED_NOTE = 'Its worker died before it was due. Its message is requeued now, and still waits for its ETA.';
 const EARLIER_NOTE = 'Its arguments are those of an earlier attempt. If the last attempt had others, they are lost.';
 
-/** @throws InputError with the reason if the task cannot be rerun */
-export async function planRerun(ports: RerunPorts, taskId: string, changes: Changes): Promise<RerunPlan | RequeuePlan> {
+/**
+ * @param isLost - skips asking the workers whether the task is lost. Such a plan is only a check, and must not be carried out
+ * @throws InputError with the reason if the task cannot be rerun
+ */
+export async function planRerun(
+  ports: RerunPorts,
+  taskId: string,
+  changes: Changes,
+  isLost = false,
+): Promise<RerunPlan | RequeuePlan> {
   const [kept, stored] = await Promise.all([ports.failures.read(taskId), storedResult(ports, taskId)]);
   const state = stored?.status ?? PENDING;
   // The state is PENDING if the task's result was ignored or has expired, or if a client died during a rerun.
@@ -136,7 +145,7 @@ export async function planRerun(ports: RerunPorts, taskId: string, changes: Chan
 
   // A task that ignores its result keeps the last state that its handler has reported, such as PROGRESS.
   const isOwnState = !mayHaveFailed && state !== STARTED && state !== RETRY;
-  const lost = await lostRun(ports, taskId, isOwnState);
+  const lost: LostRun | null = isLost ? { kind: 'lost' } : await lostRun(ports, taskId, isOwnState);
   if (lost?.kind === 'failed' && isOwnState) {
     await refuseJob(ports, taskId);
     const message = (await keptMessage()) ?? refuse(taskId, 'it ignores its result, and its message was not kept');
@@ -144,6 +153,7 @@ export async function planRerun(ports: RerunPorts, taskId: string, changes: Chan
   }
   if (lost === null || lost.kind === 'failed') {
     if (!mayHaveFailed) refuseState(taskId, state);
+    await refuseDiscarded(ports, taskId);
     refuse(taskId, (await whyDiscarded(ports, taskId, stored)) ?? 'no failure of it is stored');
   }
   if (lost.kind === 'held') {
@@ -176,6 +186,11 @@ async function lostRun(ports: RerunPorts, taskId: string, isOwnState: boolean): 
 /** A job whose worker died has no kept failure that says that it is a job. */
 async function refuseJob(ports: RerunPorts, taskId: string): Promise<void> {
   if ((await storedState(ports, taskId)).isJob) refuse(taskId, await jobAdvice(ports, taskId));
+}
+
+async function refuseDiscarded({ redis, historyKeys }: RerunPorts, taskId: string): Promise<void> {
+  if ((await new Flags(redis, historyKeys).read('discarded', [taskId])).size > 0)
+    refuse(taskId, 'its dead letter was discarded. Send it as a new task');
 }
 
 async function jobAdvice(ports: RerunPorts, taskId: string): Promise<string> {
@@ -306,6 +321,7 @@ async function failedCall(
       ? null
       : ((await whyDiscarded(ports, taskId, stored)) ?? (await whyNeverRan(ports, taskId, stored)));
   if (neverRan !== null) refuse(taskId, neverRan);
+  if (callIn(stored) === null) await refuseDiscarded(ports, taskId);
   return (
     callIn(stored) ??
     refuse(

@@ -79,7 +79,7 @@ export function advice(facts: Facts): string | null {
   if (place !== 'unknown' || facts.reason === 'purged') return null;
   if (gaveUp.length > 0) return 'Search further with a higher --max-messages';
   if (taskState === 'LOST')
-    return `The task is lost: send it again (celeriac tasks rerun ${taskId}) or give it up (celeriac queues revoke ${taskId}). Either fails a chord that waits for it. With acks_late, a task survives the death of its worker`;
+    return `The task is lost: send it again (celeriac tasks rerun ${taskId}) or give it up (celeriac queues revoke ${taskId}). A chord that waits for it fails after the revoke, and also after the rerun if a Python worker has lost it. With acks_late, a task survives the death of its worker`;
   if (taskState !== null)
     return `How it ended is not known. If it replaced itself, it may now be ${UNSEEN_MEMBER}. Check whether it did its work before you send it again`;
   return `Check the id and the URL of Redis. The task may be ${UNSEEN_MEMBER}. It may also be purged or lost, or its result may be ignored or expired`;
@@ -107,6 +107,8 @@ function blockerAdvice(task: HeldUp): string {
   if (final !== null) return final;
   if (restartedAs !== undefined)
     return `Send the rest of the workflow as new tasks once the new job has succeeded: celeriac why ${restartedAs}`;
+  if (place === 'ended' && state === 'REVOKED')
+    return `The workflow does not go on after that ${isJob ? 'job, even if you restart it' : 'task'}. Send the workflow again`;
   if (place === 'paused') return `Resume that job: celeriac jobs resume ${taskId}`;
   if (state !== FAILURE) return whyAdvice(taskId);
   return isJob

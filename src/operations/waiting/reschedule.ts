@@ -3,8 +3,7 @@ import { ANY_CALL } from '../../backend/progress.ts';
 import { revokedStore } from '../../broker/control/revoked-store.ts';
 import type { Browsed } from '../../broker/places/browser.ts';
 import { PausedQueues } from '../../broker/places/paused-queues.ts';
-import type { ParkedMessage } from '../../broker/places/place.ts';
-import { LONG_EXPIRED, moveParked, startParked } from '../../broker/places/reschedule.ts';
+import { LONG_EXPIRED, moveParked, moveQueued, startParked } from '../../broker/places/reschedule.ts';
 import { InputError } from '../../errors.ts';
 import { jobKeys } from '../../features/jobs/store/format/keys.ts';
 import { Progress } from '../../features/jobs/store/journal/call-progress.ts';
@@ -12,8 +11,7 @@ import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { timeIn } from '../base/message-times.ts';
 import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
 import { search } from './waiting-actions.ts';
-import { isEarly } from './waiting-task.ts';
-import { waitsOf } from '../../protocol/waits.ts';
+import { isEarly, whyNotMovable } from './waiting-task.ts';
 import { withPlainTimes, type TemporalDuration, type TemporalInstant } from '../../util/values/temporal.ts';
 
 export interface StartWaitingOptions {
@@ -27,6 +25,8 @@ export interface StartReport {
   readonly queue: string;
   /** True if the queue is paused, so that the task does not start yet. */
   readonly isPaused: boolean;
+  /** Set if no worker had taken the message from the queue's list, so that it stays behind those before it. */
+  readonly keepsPlace?: true;
 }
 
 /** Options of `reschedule`. Give either `eta` or `countdown`. */
@@ -38,14 +38,13 @@ export interface RescheduleOptions extends StartWaitingOptions {
 }
 
 export interface RescheduleReport extends StartReport {
-  /** The new time, or null if the task was moved to the front of its queue. */
+  /** The new time, or null if the task is due now. */
   readonly eta: Date | null;
 }
 
 /** Python cannot read a later time, in some time zones. */
 const MAX_ETA_MS = Date.UTC(9999, 11, 30);
 const MAX_ATTEMPTS = 10;
-const SUSPENDED = 'it is suspended, and goes on when one of its waits has ended';
 
 /**
  * Changes only the task's time. Limits, unique keys and its expiry still apply to it.
@@ -71,16 +70,20 @@ export async function reschedule(
     await options.check?.(message.taskName ?? '');
     const reason = await whyDiscarded(ports, message, eta);
     if (reason !== null) throw refusal(reason);
-    if (eta === null && !(await startParked(redis, settings, message))) return null;
-    // Another caller may have edited the message, or this call did and its reply was lost.
-    if (eta !== null && !(await moveParked(redis, settings, message, text, eta))) continue;
+    // A move fails if another caller has edited the message, or if this call did and its reply was lost.
+    if (message.place !== 'parked') {
+      if (!(await moveQueued(redis, found, eta ?? new Date()))) continue;
+    } else if (eta === null) {
+      if (!(await startParked(redis, settings, message))) return null;
+    } else if (!(await moveParked(redis, settings, message, text, eta))) continue;
     await outlastWait(ports, id, eta?.getTime() ?? Date.now()).catch((error: unknown) =>
       ports.logger.warn(`Task ${id} was rescheduled, but its steps and job record may expire before it starts`, {
         error,
       }),
     );
     const { queue } = message;
-    return { queue, isPaused: (await new PausedQueues(redis, settings.keys).get(queue)) !== null, eta };
+    const isPaused = (await new PausedQueues(redis, settings.keys).get(queue)) !== null;
+    return { queue, isPaused, eta, ...(message.place === 'queued' && { keepsPlace: true }) };
   }
   throw refusal('its message keeps changing');
 }
@@ -101,35 +104,35 @@ function readEta(options: RescheduleOptions): Date | null {
   return ms > nowMs ? new Date(ms) : null;
 }
 
-/** Returns the task's message if it is parked until its ETA, a reason if it waits in another way, or else null. */
+/** Returns the task's message if it waits in Redis for its ETA, a reason if it waits in another way, or else null. */
 async function findScheduled(
   ports: OperationsPorts,
   id: string,
   queue: string | undefined,
-): Promise<{ message: ParkedMessage; text: string } | string | null> {
-  let reason: string | null = null;
-  for await (const hits of search(ports, [id], queue, ['held', 'parked', 'limited'])) {
-    for (const { message, text } of hits) {
-      if (message.place === 'parked' && waitsOf(message.envelope) !== null) return SUSPENDED;
-      if (message.place === 'parked' && isEarly(message)) return { message, text };
-      reason = whyNotMovable(message);
+): Promise<Browsed | string | null> {
+  // The lists can be long, so they come last.
+  for (const places of [['held', 'parked', 'limited'], ['queued']] as const) {
+    let reason: string | null = null;
+    for await (const hits of search(ports, [id], queue, places)) {
+      for (const hit of hits.filter(({ message }) => message.place !== 'queued' || isEarly(message))) {
+        reason = whyNotMovable(hit.message);
+        if (reason === null) return hit;
+      }
     }
+    if (typeof reason === 'string') return reason;
   }
-  return reason;
+  return null;
 }
 
-function whyNotMovable(message: Browsed['message']): string {
-  if (message.place === 'limited') return 'it waits for a limit, not for a time. Raise the limit instead';
-  if (message.place !== 'held') return 'it waits for another task or a free slot, not for a time';
-  return isEarly(message) && message.instance === null
-    ? 'a Python worker keeps it in memory until its ETA. Revoke it and send a new task instead'
-    : 'a worker has already taken it';
+/** True if `reschedule` would find a message to move. */
+export async function isMovable(ports: OperationsPorts, id: string, queue: string): Promise<boolean> {
+  return typeof ((await findScheduled(ports, id, queue)) ?? '') !== 'string';
 }
 
 /** Returns why the task would not run at the new time, or null. */
 async function whyDiscarded(
   { config, redis, settings }: OperationsPorts,
-  message: ParkedMessage,
+  message: Browsed['message'],
   eta: Date | null,
 ): Promise<string | null> {
   const isMarked = message.envelope.headers['expires'] === LONG_EXPIRED;
@@ -158,7 +161,7 @@ async function outlastWait(ports: OperationsPorts, id: string, etaMs: number): P
 }
 
 /** Returns the outcome of `reschedule` as a sentence for the user. */
-export function describeReschedule(id: string, { queue, isPaused, eta }: RescheduleReport): string {
-  const where = eta === null ? 'at the front of' : `scheduled for ${eta.toISOString()} in`;
+export function describeReschedule(id: string, { queue, isPaused, eta, keepsPlace }: RescheduleReport): string {
+  const where = eta === null ? (keepsPlace ? 'due in' : 'at the front of') : `scheduled for ${eta.toISOString()} in`;
   return `Task ${id} is now ${where} queue ${queue}${isPaused ? ', which is paused' : ''}.`;
 }

@@ -63,6 +63,18 @@ function etaMsOf({ envelope }: Browsed['message']): number | null {
 /** True if the message's ETA has not come yet. */
 export const isEarly = (message: Browsed['message']): boolean => (etaMsOf(message) ?? 0) > Date.now();
 
+/** Returns null if the message waits in Redis for its ETA. It stays in its list while no worker takes from that. */
+export function whyNotMovable(message: Browsed['message']): string | null {
+  if (waitsOf(message.envelope) !== null && message.place !== 'held')
+    return 'it is suspended, and goes on when one of its waits has ended';
+  if (message.place === 'limited') return 'it waits for a limit, not for a time. Raise the limit instead';
+  if (message.place !== 'held')
+    return isEarly(message) ? null : 'it waits for another task or a free slot, not for a time';
+  return isEarly(message) && message.instance === null
+    ? 'a Python worker keeps it in memory until its ETA. Revoke it and send a new task instead'
+    : 'a worker has already taken it';
+}
+
 /** Describes what the message itself shows. `listWaiting` adds its worker, stored revokes and expiry. */
 export function describeWaiting(
   message: Browsed['message'],
@@ -77,7 +89,7 @@ export function describeWaiting(
   );
   const waits = waitsOf(message.envelope);
   const etaMs = waits === null ? etaMsOf(message) : waits.untilMs;
-  const canStart = isEarly(message) && message.place === 'parked' && waits === null;
+  const canStart = whyNotMovable(message) === null;
   const sentMs = sentAtMs(properties['delivery_tag']);
   const states = {
     queued: isQueuePaused && isEarly(message) ? 'scheduled' : 'queued',
@@ -97,7 +109,10 @@ export function describeWaiting(
     ...scopeField(config, headers),
     isTruncated: reprs.some((text) => text !== null && (text.length > MAX_TEXT_LENGTH || CUT.test(text))),
     // A debounced task with `maxWait` is due before the ETA in its message.
-    eta: etaMs === null ? null : new Date(canStart ? Math.min(etaMs, message.dueAt * 1000) : etaMs),
+    eta:
+      etaMs === null
+        ? null
+        : new Date(canStart && message.place === 'parked' ? Math.min(etaMs, message.dueAt * 1000) : etaMs),
     sentAt: sentMs === null ? null : new Date(sentMs),
     retries: Number.isSafeInteger(headers['retries']) ? Number(headers['retries']) : 0,
     ahead: message.place === 'queued' && states.queued === 'queued' ? message.ahead : null,

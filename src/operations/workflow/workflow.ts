@@ -1,11 +1,12 @@
 /** Implements `app.history.workflow()`: the tasks of a workflow with their states, and what blocks it. */
 import { HistoryKeys } from '../../features/history/keys.ts';
 import { Flags } from '../../features/history/flags.ts';
+import { series } from '../../features/jobs/store/resumes/current-job.ts';
 import { failedPartOf } from '../../protocol/exceptions.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import { chordProgress, counted, joined, say, type CountedText, type Text } from '../base/counted-text.ts';
 import { Fleet } from '../base/fleet.ts';
-import type { OperationsPorts } from '../base/ports.ts';
+import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
 import { MAX_MESSAGES, survey, type Surveyed } from '../state/survey.ts';
 import type { Node, WorkflowGraph } from './workflow-graph.ts';
 import { WorkflowSearch } from './workflow-search.ts';
@@ -41,7 +42,8 @@ export async function workflow(ports: OperationsPorts, id: string): Promise<Work
     graph.nodes.get(partId)?.groupId === groupId &&
     ![...graph.group(groupId).bodyIds].some((bodyId) => surveyed.get(bodyId)?.verdict?.state === 'SUCCESS');
   const lost = new Set([...flags].flatMap(([partId, groupId]) => (hasFailedChord(partId, groupId) ? partId : [])));
-  const tasks = inOrder(nodes.map((node) => taskOf(node, surveyed, graph, chords, lost)));
+  const current = await withoutFormerIds(ports, nodes, surveyed);
+  const tasks = inOrder(current.map((node) => taskOf(node, surveyed, graph, chords, lost)));
   const unknowns = unknownsOf(tasks, chords, surveyed.get(id), fleet);
   if (!search.isComplete) {
     const text = `A queue has more than ${MAX_MESSAGES.toLocaleString('en-US')} messages, and was not searched to its end.`;
@@ -50,6 +52,27 @@ export async function workflow(ports: OperationsPorts, id: string): Promise<Work
   const isTruncated = graph.isTruncated || nodes.length < all.length;
   const { text: summary, counts } = summaryOf(tasks, chords);
   return { summary, counts, tasks, chords, unknowns, isTruncated };
+}
+
+/** Joins the ids of each resumed job in the node of its latest one. */
+async function withoutFormerIds(
+  ports: OperationsPorts,
+  nodes: readonly Node[],
+  surveyed: ReadonlyMap<string, Surveyed>,
+): Promise<Node[]> {
+  const store = await jobStoreOf(ports);
+  const latestIds = new Map<string, string>();
+  for (const [id, { evidence }] of surveyed) {
+    const { resumedAs, outcome } = evidence.stored;
+    if (store === null || resumedAs === null || (outcome === 'FAILURE' && isCountedFailure(id, surveyed))) continue;
+    latestIds.set(id, (await series(store, id)).findLast((job) => surveyed.has(job.id))?.id ?? id);
+  }
+  const latestOf = (id: string): string => latestIds.get(id) ?? id;
+  return [...Map.groupBy(nodes, ({ id }) => latestOf(id))].map(([id, same]) => {
+    const after = new Set(same.flatMap((node) => [...node.after].map(latestOf)));
+    after.delete(id);
+    return { ...((same.find((node) => node.id === id) ?? same[0]) as Node), after };
+  });
 }
 
 function chordsOf(graph: WorkflowGraph): WorkflowChord[] {
@@ -112,8 +135,11 @@ function taskOf(
 /** True for a failed job whose successor carries on the workflow. A chord that has counted the failure stays failed. */
 function isContinuedFailure(id: string, surveyed: ReadonlyMap<string, Surveyed>): boolean {
   const stored = surveyed.get(id)?.evidence.stored;
-  if (stored?.outcome !== 'FAILURE' || stored.resumedAs === null) return false;
-  return ![...surveyed.values()].some(({ evidence }) => failedPartOf(evidence.stored.exception ?? '') === id);
+  return stored?.outcome === 'FAILURE' && stored.resumedAs !== null && !isCountedFailure(id, surveyed);
+}
+
+function isCountedFailure(id: string, surveyed: ReadonlyMap<string, Surveyed>): boolean {
+  return [...surveyed.values()].some(({ evidence }) => failedPartOf(evidence.stored.exception ?? '') === id);
 }
 
 function isCounted({ nodes, groups }: WorkflowGraph, id: string): boolean {

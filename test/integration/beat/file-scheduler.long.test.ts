@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Clocks } from '../../../src/beat/clock-jumps.ts';
+import { readEntries } from '../../../src/beat/entries.ts';
 import { FileScheduler } from '../../../src/beat/file-scheduler.ts';
 import type { Schedule } from '../../../src/beat/schedules/schedule.ts';
 import { Beat } from '../../../src/beat/service.ts';
@@ -389,6 +390,7 @@ describe('task messages', () => {
     await scheduler.open();
     now += 1_200;
     await tickAll(scheduler);
+    const entryOf = (task: unknown) => readEntries(app).find((entry) => entry.task === task)?.name;
     for (const { args } of recorded) {
       const [key, { envelope }] = args;
       const message = (await admin.command('RPOP', key)) as string;
@@ -398,7 +400,12 @@ describe('task messages', () => {
       const ignores = isByName ? null : recordedIgnores;
       const marked = {
         ...envelope,
-        headers: { ...envelope.headers, ignore_result: ignores, celery_beat_task: true },
+        headers: {
+          ...envelope.headers,
+          ignore_result: ignores,
+          celery_beat_task: true,
+          periodic_task_name: entryOf(envelope.headers['task']),
+        },
       };
       expect(lasting(JSON.parse(message) as Envelope)).toEqual(lasting(marked));
     }

@@ -74,6 +74,17 @@ describe('queues', () => {
     });
   });
 
+  test('start and purge tell a task that is due later from the others, also if no worker has taken it', async () => {
+    const send = async () => (await app.sendTask('later', { queue: 'idle', countdown: 600 })).id;
+    const [id] = [await send(), await send()];
+    expect((await celeriac('queues', 'start', id)).stdout).toBe(`Task ${id} is now due in queue idle.\n`);
+    expect(await celeriac('purge', '-f', '-Q', 'idle')).toEqual({
+      code: 0,
+      stdout: 'Purged 2 messages from 1 known task queue.\n',
+      stderr: '1 message in idle is due later. A purge deletes such messages too, unless you pause the queue first.\n',
+    });
+  });
+
   test('purge warns about queue names that are separated by spaces', async () => {
     expect(await celeriac('purge', '-f', '-Q', 'celery mails')).toEqual({
       code: 0,

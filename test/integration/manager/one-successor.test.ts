@@ -94,3 +94,23 @@ test('a resume from Python of a restarted job gets the outcome of the restart', 
   await (await jobs.app.sendTask('order', { args: [id], ...resume })).get({ timeout: 20 });
   expect(shipped.filter((name) => name === id)).toHaveLength(1);
 });
+
+test.each(['first', 'second'])(
+  'a job and its failed restart are restarted once, if the %s one is asked first',
+  async (which) => {
+    const id = await failed(`both-${which}`, 2);
+    const next = await jobs.restartJob(id);
+    await ends(next);
+    const { store } = await jobs.parts();
+    const meta = { ...(await store.readOne(next)).meta, created_at: new Date(Date.now() - 60_000).toISOString() };
+    await store.redis.command('SET', keys.meta(next), JSON.stringify(meta), 'KEEPTTL');
+    const [early, late] = which === 'first' ? [id, next] : [next, id];
+    const holding = proxy.hold('command', calls(RESTART));
+    const overtaken = slow.restartAndReport(late);
+    const held = await holding;
+    const last = await jobs.restartJob(early);
+    held.pass();
+    expect(await overtaken).toEqual({ id: last, isRepeated: true });
+    expect([await jobs.restartJob(id), await jobs.restartJob(next)]).toEqual([last, last]);
+  },
+);

@@ -4,7 +4,7 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { RunRecords, type RecordedRun } from '../../../src/broker/leases/run-records.ts';
 import { END_RUNS, RENEW } from '../../../src/broker/leases/scripts.ts';
 import { Celeriac, chain, chord, group, JobManager, type TaskContext } from '../../../src/index.ts';
-import { revokeLost } from '../../../src/operations/rerun/lost-part.ts';
+import { awaitsLostPart, revokeLost } from '../../../src/operations/rerun/lost-part.ts';
 import { reconnectNow } from '../../../src/redis/connection/open-links.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, keepForFile, onCleanup, useRedis } from '../../support/fixture.ts';
@@ -353,6 +353,22 @@ test('the rerun of a lost task sends the message of its record, and a revoke end
   await s.startOther();
   await until('the rerun to ship', () => s.effects.includes('ship rerun'));
   expect(await s.followUps()).toEqual(['ship rerun']);
+});
+
+test("the rerun of a chord's lost part completes the chord", async () => {
+  const s = await shop({ taskTrackStarted: true });
+  const parts = [s.client.signature('pay').set({ taskId: 'part' }), s.note('other')];
+  const body = await chord(parts, s.note('total')).applyAsync();
+  await until('the parts', async () => s.effects.includes('other') && (await s.state('part')) === 'STARTED');
+  await until('the count', async () => (await s.records()).length === 1 && s.first.state.active.size === 1);
+  s.proxy.refuse(true);
+  await s.redis.command('ZADD', keys.members, 1, s.instance);
+  const { operations } = s.client.history.watchPorts(new AbortController().signal);
+  expect(await awaitsLostPart(operations, 'part')).toBe(false);
+  await s.client.history.rerun('part');
+  await s.startOther();
+  await body.get({ timeout: 60 });
+  expect(await s.followUps()).toEqual(['other', 'total']);
 });
 
 test('a lost job fails and gets its errback, unless it was resumed', async () => {

@@ -264,14 +264,14 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     expect(await page.locator('.explanation').allTextContents()).not.toContainEqual(expect.stringContaining('resumed'));
   });
 
-  test('a selection without a common action says why', async () => {
+  test('a selection offers each action for the jobs that allow it', async () => {
     await order('busy');
     const bar = await select('busy', 'held');
-    await operator.sees('No action applies to all of these jobs, which are running and completed.', bar);
+    await operator.sees('2 selected', bar);
+    const labels = ['Pause: 1 job', 'Restart: 1 job', 'Cancel: 1 job', 'Clear selection'];
+    expect(await bar.getByRole('button').allInnerTexts()).toEqual(labels);
+    await operator.sees('None of these jobs allows an action.', await select('f-res'));
     await operator.inspect();
-    await page.getByLabel('Select echo held').dispatchEvent('click');
-    await bar.getByRole('button', { name: 'Pause: 1 job' }).waitFor();
-    expect(await bar.getByText('No action').count()).toBe(0);
   });
 
   test('a cancel that comes too late says so, and the failed job keeps its steps', async () => {
@@ -341,7 +341,7 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     await operator.open(`errors?search=${id}`);
     await operator.row('Errors', `order ${id} has no address`).waitFor();
     const failedJobs = page.getByRole('link', { name: 'Open failed jobs' });
-    expect(await failedJobs.getAttribute('href')).toBe('#/jobs?status=failed&task_name=order');
+    expect(await failedJobs.getAttribute('href')).toBe('#/jobs?status=failed&task_name=order&continued=false');
     expect(await operator.action('Run all again').count()).toBe(0);
     await operator.open(`tasks?state=FAILURE&search=${id}`);
     await operator.table('Tasks').getByRole('checkbox', { name: 'Select all' }).check();
@@ -350,7 +350,7 @@ const beatScheduler = 'redbeat.RedBeatScheduler';
     await page.getByRole('link', { name: 'Open job' }).click();
     await operator.act(action, `The job order ${id}`, answer);
     await showsState('completed');
-    await operator.open(`tasks?search=${id}`);
+    await operator.open(`tasks?name=order&search=${id}`);
     await operator.row('Tasks', `was ${verb} as another job`).waitFor();
     expect(await operator.action('Run again').count()).toBe(0);
     await operator.open(`errors?search=${id}`);

@@ -547,9 +547,9 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
 
   test('rerunning selected lost tasks previews all of them, sends them in small batches, and survives a failed batch', async () => {
     const task = taskDocument((await app.history.get(ids.retried)) as PastTask);
-    const tasks = ['a', 'b', 'c', 'd', 'e', 'f', 'g'].map((id) => ({ ...task, id, state: 'LOST' }));
+    const tasks = ['a', 'b', 'c', 'd', 'e', 'f', 'g'].map((id) => ({ ...task, id, state: 'LOST', actions: ['rerun'] }));
     const requests: string[] = [];
-    await page.route(/history\/tasks\?id=/u, (request) => request.fulfill({ json: { tasks } }));
+    await page.route(/history\/tasks\?.*id=/u, (request) => request.fulfill({ json: { tasks } }));
     await page.route(/history\/rerun/u, (request) => {
       const { ids: chosen, dry_run } = request.request().postDataJSON() as { ids: string[]; dry_run?: true };
       if (dry_run === undefined) requests.push(chosen.join(''));
@@ -574,9 +574,9 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
 
   test('a partial rerun preview is flagged, and on a phone the notice stays small, avoids the selection bar and closes on navigation', async () => {
     const task = taskDocument((await app.history.get(ids.retried)) as PastTask);
-    const tasks = ['a', 'b'].map((id) => ({ ...task, id, state: 'FAILURE' }));
+    const tasks = ['a', 'b'].map((id) => ({ ...task, id, state: 'FAILURE', actions: ['rerun'] }));
     const sent = [{ id: 'a', notes: ['A long note. '.repeat(100)] }];
-    await page.route(/history\/tasks\?id=/u, (request) => request.fulfill({ json: { tasks } }));
+    await page.route(/history\/tasks\?.*id=/u, (request) => request.fulfill({ json: { tasks } }));
     await page.route(/history\/rerun/u, (request) =>
       request.fulfill({ json: { message: 'Sent.', sent, refused: [] } }),
     );

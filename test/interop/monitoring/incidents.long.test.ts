@@ -279,7 +279,6 @@ const sendPhotos = (count: number): Promise<unknown> =>
       for (const id of [parts[0] ?? '', parts[2] ?? '', body]) {
         await operator.open();
         await operator.type('Find a task', id);
-        await operator.follow(id === body ? 'look up this text as a task id' : 'reports.part');
         const graph = operator.page.getByRole('group', { name: 'The tasks of this canvas' });
         await graph.getByRole('link', { name: 'reports.join not sent yet' }).waitFor();
         expect(await graph.getByRole('link', { name: 'reports.part success' }).count()).toBe(2);
@@ -466,14 +465,9 @@ const sendPhotos = (count: number): Promise<unknown> =>
     }
     await operator.open(`tasks/${id}`);
     await operator.action('Send a task: orders.charge').waitFor({ state: 'attached' });
-    await operator.button('Run again').click();
-    const dialog = operator.page.getByRole('dialog');
-    await operator.sees('0 tasks would be sent again, 1 refused.', dialog);
-    await operator.sees('That helps only later tasks', dialog);
-    await operator.sees('The history has only a text of its arguments', dialog);
-    await dialog.locator('[type=submit]:disabled').waitFor();
-    expect(await dialog.locator('input').count()).toBe(0);
-    await operator.follow('result_extended', dialog);
+    await operator.sees('That helps only later tasks');
+    expect(await operator.action('Run again').count()).toBe(0);
+    await operator.follow('result_extended', operator.page.locator('.hint'));
     await operator.sees('app.conf.result_extended = True');
   });
 

@@ -55,7 +55,7 @@ function task(pattern: string, more: Partial<TaskSymptoms> = {}) {
   const runs = pattern
     .split('')
     .map((char, at) => ({ id: `${at}`, worker: 'a@h', atMs: ago(3 * (pattern.length - at)), ...RUNS[char] }) as Run);
-  return { tasks: [{ name: 'pay', runs, running: [], latest: null, usual: null, ...more }] };
+  return { tasks: [{ name: 'pay', runs, running: [], latest: [], usual: null, ...more }] };
 }
 
 const death = (seconds: number, wasRestarted = true): Death => ({
@@ -78,7 +78,7 @@ function schedule(state: 'running' | 'stopped', ...overdue: (number | null)[]): 
   return { schedule: { entries, beat: { state, detail: '' } } };
 }
 const failedAt = (seconds: number, state: TaskRecord['state'] = 'FAILURE') => ({
-  latest: { id: 'a', state, atMs: ago(seconds), isReported: false },
+  latest: [{ id: 'a', state, atMs: ago(seconds), isReported: false }],
 });
 const stoppedFor = (seconds: number, overdue: number | null = null) => ({
   ...schedule('stopped', overdue),
@@ -372,7 +372,7 @@ test('failures are not counted where the successes beside them are missing', () 
     failure('kept', 7, 'FAILURE'),
     failure('requeued', 6, 'FAILURE', 'STARTED'),
   ];
-  expect(runsByName(all, 5, [])).toMatchObject([{ runs: [{ id: 'new' }], latest: { atMs: 7, isReported: false } }]);
+  expect(runsByName(all, 5, [])).toMatchObject([{ runs: [{ id: 'new' }], latest: [{ atMs: 7, isReported: false }] }]);
 });
 
 test.each([

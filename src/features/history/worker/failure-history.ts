@@ -12,10 +12,11 @@ import { firstAttemptOf, isDeadLetter } from '../../../worker/settling/end-faile
 import type { Failure } from '../../../worker/settling/failure-value.ts';
 import type { WorkerFeature } from '../../../worker/settling/features.ts';
 import { isJob } from '../../jobs/worker/jobs.ts';
-import { MAX_TEXT_LENGTH } from '../changes.ts';
+import { MAX_NAME_LENGTH, MAX_TEXT_LENGTH } from '../changes.ts';
 import { originOf } from '../error-origin.ts';
 import { failureBounds, storeFailure, type FailureFacts } from '../failures.ts';
 import { HistoryKeys } from '../keys.ts';
+import { cutText } from '../../../util/values/cut-text.ts';
 import { maskedText } from '../../../util/values/masked-text.ts';
 import { RerunLock } from '../rerun-lock.ts';
 import { scopeField } from '../../../protocol/scope.ts';
@@ -79,6 +80,7 @@ function factsOf(request: Request, { exception, traceback }: Failure, config: Co
   const masked = (text: string | null): string => maskedText(text ?? '', MAX_TEXT_LENGTH, config.celeriacSecretNames);
   const { id, delivery, hostname } = request;
   const { task, argsrepr, kwargsrepr, retries, rootId, parentId } = request.headers;
+  const entry = request.headers.custom['periodic_task_name'];
   const origin = traceback === null ? undefined : originOf(traceback);
   return {
     name: task,
@@ -90,6 +92,7 @@ function factsOf(request: Request, { exception, traceback }: Failure, config: Co
     ...(retries > 0 && { retries }),
     ...(rootId !== null && rootId !== id && { rootId }),
     ...(parentId !== null && { parentId }),
+    ...(typeof entry === 'string' && { periodicTask: cutText(entry, MAX_NAME_LENGTH) }),
     ...(isJob(request) ? { withoutMessage: 'job' } : isDeadLetter(request) && { withoutMessage: 'dead-letter' }),
     ...(origin && { origin }),
   };

@@ -60,6 +60,8 @@ export const DEAD_LETTER_OPERATIONS = [
       }
       const { requeued, discarded } = await deadLetters.requeueAndReport(ids);
       const notices = discarded.map(({ notice }) => notice);
+      if (requeued.length + discarded.length < input.ids.length)
+        notices.push('A message is not sent if it has left the dead letters, or if its queue is unknown.');
       return { message: [`${pluralize(requeued.length, 'message')} sent again.`, ...notices].join(' ') };
     },
   }),

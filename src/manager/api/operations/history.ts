@@ -7,13 +7,14 @@ import { HISTORY_STATES, OPEN_STATES } from '../../../features/history/record.ts
 import { describeRunning } from '../../../operations/waiting/waiting-actions.ts';
 import { withTimeout } from '../../../util/async/with-timeout.ts';
 import { withoutCommands } from '../../../util/values/command-advice.ts';
+import { offersOf } from '../allowed-actions.ts';
 import { coverageOfTasks } from '../coverage.ts';
 import * as documents from '../documents.ts';
 import { rejectReservedFields } from '../reserved.ts';
 import { taskSource } from '../task-document.ts';
 import { Filter, filterOf, text } from './history-filter.ts';
 import { NoInput, operation, pluralize } from './operation.ts';
-import { GivenScope } from '../schemas.ts';
+import { ActionsQuery, GivenScope } from '../schemas.ts';
 
 /** Maximum number of tasks that one request can rerun or revoke, so that it finishes before a proxy times out. */
 const MAX_BULK_TASKS = 5000;
@@ -34,6 +35,7 @@ export const HISTORY_OPERATIONS = [
     path: '/history/tasks',
     summary: 'List past tasks, the latest first',
     input: Filter.extend({
+      ...ActionsQuery.shape,
       id: z
         .union([z.string().min(1), z.array(z.string().min(1)).max(100)])
         .optional()
@@ -42,12 +44,15 @@ export const HISTORY_OPERATIONS = [
       cursor: text,
     }),
     output: documents.PastTaskList,
-    async handle({ app, input: { id, limit, cursor, ...given } }) {
+    async handle(call) {
+      const { app } = call;
+      const { id, limit, cursor, actions, ...given } = call.input;
       const filter = { ...filterOf(given), ids: typeof id === 'string' ? [id] : id };
       const page = await app.history.list({ ...filter, limit, cursor });
+      const offers = actions === 'true' ? await offersOf(call, page.tasks) : [];
       return {
         ...page,
-        tasks: page.tasks.map((task) => ({ ...taskSource(task), traceback: null })),
+        tasks: page.tasks.map((task, at) => ({ ...taskSource(task), traceback: null, actions: offers[at]?.actions })),
         coverage: await coverageOfTasks(app, filter, { queue: page.withoutQueue }),
       };
     },

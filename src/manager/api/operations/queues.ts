@@ -51,6 +51,16 @@ export const QUEUE_OPERATIONS = [
       outcomeOf('resumed', await app.control.resumeQueue(id, { timeout: CONFIRM_TIMEOUT })),
   }),
   operation({
+    id: 'checkPurge',
+    method: 'get',
+    path: '/cluster/queues/{id}/purge',
+    summary: 'Check whether a purge would delete messages that are due later',
+    input: NoInput,
+    output: documents.DueLater,
+    docs: { responses: { 404: null } },
+    handle: async ({ app, id }) => ({ notice: await app.control.dueLaterNotice(id) }),
+  }),
+  operation({
     id: 'purgeQueue',
     method: 'post',
     path: '/cluster/queues/{id}/purge',

@@ -5,7 +5,7 @@
 import { z } from 'zod';
 import { runEntryNow, setEntryEnabled } from '../../../beat/manage.ts';
 import { describeSchedulePage } from '../../../beat/overview.ts';
-import { latestOutcomes, mayBeOutdated } from '../../../operations/health/latest-outcomes.ts';
+import { latestOutcomes, outcomeOfEntry } from '../../../operations/health/latest-outcomes.ts';
 import { THRESHOLDS } from '../../../operations/health/thresholds.ts';
 import * as documents from '../documents.ts';
 import { NoInput, operation } from './operation.ts';
@@ -23,12 +23,11 @@ export const SCHEDULE_OPERATIONS = [
     }),
     output: documents.ScheduleList,
     async handle({ app, input }) {
-      const { entries, beat, total } = await describeSchedulePage(app, THRESHOLDS.overdueMs, input);
+      const { entries, beat, total, known } = await describeSchedulePage(app, THRESHOLDS.overdueMs, input);
       const past = await app.history.past();
       const outcomes = latestOutcomes(past.tasks(), past.coverage?.sinceMs ?? Infinity);
       const schedules = entries.map((entry) => {
-        const run = entry.task === null ? undefined : outcomes.get(entry.task);
-        const latestOutcome = run === undefined || mayBeOutdated(run, entry.lastRunAt) ? null : run;
+        const latestOutcome = outcomeOfEntry(entry, known, outcomes.get(entry.task ?? ''));
         return { ...entry, canDisable: entry.source === 'redbeat', latestOutcome };
       });
       return { schedules, total, beat };

@@ -1,7 +1,9 @@
 /** Routes that describe the system and the caller: registered tasks, queues, workers, and where a task is. */
 import { why } from '../../../operations/why/why.ts';
+import { withTaskActions } from '../allowed-actions.ts';
 import { principalOf } from '../context.ts';
 import * as documents from '../documents.ts';
+import { ActionsQuery } from '../schemas.ts';
 import { operation } from './operation.ts';
 
 export const SYSTEM_OPERATIONS = [
@@ -38,12 +40,17 @@ export const SYSTEM_OPERATIONS = [
     path: '/tasks/{id}/why',
     summary: 'Explain where a task is and what it waits for',
     subject: 'searching for a task',
+    input: ActionsQuery,
     output: documents.WhereaboutsDocument,
     docs: {
       id: 'The id of a task or job',
       responses: { 200: 'The explanation, even if the task was not found', 404: null },
     },
-    handle: ({ system, id }) => why(system.searchPorts(id), id),
+    async handle(call) {
+      const ports = call.system.searchPorts(call.id);
+      const found = await why(ports, call.id);
+      return call.input.actions === 'true' ? withTaskActions(call, ports, found) : found;
+    },
   }),
   operation({
     id: 'getCaller',

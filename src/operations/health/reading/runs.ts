@@ -53,7 +53,7 @@ export function runsByName(
   return [...byName].map(([name, type]) => {
     type.runs.sort((a, b) => a.atMs - b.atMs);
     type.arrivals.sort((a, b) => a - b);
-    return { name, ...type, latest: latest.get(name) ?? null, usual: usualIn(rows.get(name), type.runs.length) };
+    return { name, ...type, latest: latest.get(name) ?? [], usual: usualIn(rows.get(name), type.runs.length) };
   });
 }
 

@@ -2,7 +2,7 @@
 import type { EntryOverview, ScheduleOverview } from '../../../beat/overview.ts';
 import { pluralize } from '../../../util/values/pluralize.ts';
 import { condition, extentOf, type Condition, type Count } from '../condition.ts';
-import { mayBeOutdated } from '../latest-outcomes.ts';
+import { outcomeOfEntry } from '../latest-outcomes.ts';
 import type { Symptoms, TaskSymptoms } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 
@@ -24,7 +24,7 @@ export function scheduleConditions(
   return [
     ...unsent(schedule, beatStoppedSinceMs ?? null, nowMs),
     ...merged(tasks.flatMap((task) => duplicated(task, entriesOf(task.name), nowMs))),
-    ...tasks.flatMap((task) => (failing.has(task.name) ? [] : failed(task, entriesOf(task.name)))),
+    ...tasks.flatMap((task) => (failing.has(task.name) ? [] : failed(task, entriesOf(task.name), schedule.entries))),
   ];
 }
 
@@ -115,16 +115,27 @@ function merged(all: Condition[]): Condition[] {
   ];
 }
 
-/** A message does not name its entry, so the entry that was sent last stands for all with this task. */
-function failed({ name, latest }: TaskSymptoms, entries: readonly EntryOverview[]): Condition[] {
-  const [entry] = entries.toSorted((a, b) => (b.lastRunAt ?? 0) - (a.lastRunAt ?? 0));
-  if (entry === undefined || latest === null || mayBeOutdated(latest, entry.lastRunAt)) return [];
-  if (latest.state !== 'FAILURE' && latest.state !== 'LOST' && latest.revokeReason !== 'expired') return [];
-  return [
+/** @param entries - the enabled ones with this task */
+function failed(task: TaskSymptoms, entries: readonly EntryOverview[], all: readonly EntryOverview[]): Condition[] {
+  const { name, latest, runs } = task;
+  const failure = (subject: string, sinceMs: number, summary: string): Condition =>
     condition('failed-schedule', 'warning', {
-      ...{ cost: 'loses', subject: entry.name, sinceMs: latest.atMs, affected: 1 },
-      summary: `The latest run of ${name}, which the periodic task "${entry.name}" sends, did not succeed`,
+      ...{ cost: 'loses', subject, sinceMs, affected: 1, summary },
       next: 'remove the cause, and run it again',
-    }),
+    });
+  const outcomes = entries.map((entry) => ({ entry: entry.name, run: outcomeOfEntry(entry, all, latest) }));
+  const known = outcomes.flatMap(({ entry, run }) =>
+    run !== null && (run.state === 'FAILURE' || run.state === 'LOST' || run.revokeReason === 'expired')
+      ? failure(entry, run.atMs, `The latest run of ${name}, which the periodic task "${entry}" sends, did not succeed`)
+      : [],
+  );
+  // If the runs do not name their entries, each entry may have sent one of the latest.
+  const unknown = outcomes.flatMap(({ entry, run }) => (run === null ? entry : []));
+  const [first] = unknown;
+  const isUnnamed = entries.length > 1 && latest.some(({ periodicTask }) => periodicTask === undefined);
+  const run = isUnnamed && runs.slice(-entries.length).findLast(({ outcome }) => outcome === 'failed');
+  if (known.length > 0 || first === undefined || !run) return known;
+  return [
+    failure(first, run.atMs, `One of the latest runs of ${name}, which several periodic tasks send, did not succeed`),
   ];
 }

@@ -125,15 +125,16 @@ export class JobStore {
     return this.message(id).catch(nullIfCorrupt);
   }
 
+  async hasMessage(id: string): Promise<boolean> {
+    const fields = [FIELD.message, FIELD.packedMessage];
+    return (await this.redis.pipeline(fields.map((field) => ['HEXISTS', this.keys.record(id), field]))).includes(1);
+  }
+
   /** Stores a job's message, unless one is already stored. */
   async storeMessage(id: string, message: MessageRecord): Promise<void> {
     const key = this.keys.record(id);
     // The message is usually stored already, so check first to avoid serializing and sending it again.
-    const kept = await this.redis.pipeline([
-      ['HEXISTS', key, FIELD.message],
-      ['HEXISTS', key, FIELD.packedMessage],
-    ]);
-    if (kept.includes(1)) return;
+    if (await this.hasMessage(id)) return;
     const [field, value] = await packMessage(message);
     await this.redis.transaction([
       ['HSETNX', key, field, value],
