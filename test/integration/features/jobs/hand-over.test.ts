@@ -98,6 +98,25 @@ test('a job keeps an error that no step has followed, and counts no retry', asyn
   expect(seen).toEqual(['old: a1', 'card', 'new: a2']);
 });
 
+test('a step that fails because a finally has closed its file runs again', async () => {
+  let writes = 0;
+  const handler: Handler = async (task, rows) => {
+    const closed = Promise.withResolvers<never>();
+    const write = () => ((writes += 1) === 1 ? closed.promise : writes);
+    const beside = task.step('write', write);
+    try {
+      await rows();
+      return await beside;
+    } finally {
+      closed.reject(new Error('the file is closed'));
+      await Promise.allSettled([closed.promise, beside]);
+    }
+  };
+  const { result, startNext } = await deploy({}, { handler });
+  await startNext();
+  expect(await result.get({ timeout: 60 })).toBe(2);
+});
+
 test('a pause wins over a hand-over', async () => {
   const { result } = await deploy({}, { meanwhile: (id) => shop.jobs.pauseJob(id) });
   expect([await result.state(), await shop.app.broker.command('LLEN', 'celery')]).toEqual(['PAUSED', 0]);

@@ -61,7 +61,7 @@ export class StepFailures {
     return this.#unhandled.size > 0;
   }
 
-  noteReplay(): void {
+  noteHandled(): void {
     this.#unhandled.clear();
   }
 

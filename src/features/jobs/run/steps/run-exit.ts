@@ -15,7 +15,7 @@ export interface RunEnd {
   readonly interruption: unknown;
   /** True if the run has started a step, list or cursor. */
   readonly hasSteps: boolean;
-  /** True if the run was handed over, or aborted except by its soft time limit. */
+  /** True if the run was aborted, except by its soft time limit. */
   readonly isStopped: boolean;
 }
 

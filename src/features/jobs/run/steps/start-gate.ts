@@ -13,17 +13,19 @@ export class StartGate implements Shutdown {
   readonly #run: unknown;
   readonly #waits: OpenWaits;
   readonly #pausePoint: () => Promise<void>;
+  readonly #onHandOver: () => void;
   /** Set once the gate is closed. It resolves when the run is aborted. */
   #aborted: Promise<unknown> | undefined;
   #asking: Promise<boolean> | undefined;
   /** Undefined until the stopping worker has been asked. Once it is true, the run has been told to pause. */
   isHandingOver: boolean | undefined;
 
-  constructor(task: TaskContext, waits: OpenWaits, pausePoint: () => Promise<void>) {
+  constructor(task: TaskContext, waits: OpenWaits, pausePoint: () => Promise<void>, onHandOver: () => void) {
     this.#task = task;
     ({ runtime: this.#runtime, run: this.#run } = partsOf(task));
     this.#waits = waits;
     this.#pausePoint = pausePoint;
+    this.#onHandOver = onHandOver;
   }
 
   get hasBegun(): boolean {
@@ -47,6 +49,7 @@ export class StartGate implements Shutdown {
 
   async #askWorker(): Promise<boolean> {
     const answer = await this.#runtime.mayHandOver?.(this.#run).catch(() => false);
+    if (answer === true) this.#onHandOver();
     return (this.isHandingOver = answer === true);
   }
 

@@ -89,7 +89,7 @@ export class StepRunner {
     const stored = journal.results.get(name);
     if (failure !== undefined || stored !== undefined) {
       await replays.replay(name, failure?.rank ?? journal.rankOf(name), storedItem);
-      failures.noteReplay();
+      failures.noteHandled();
       if (failure === undefined) return stored as string;
       parent.noteFailedStep(name);
       // A deploy has added the default since, or a test has supplied the timeout.
@@ -145,6 +145,11 @@ export class StepRunner {
       if (isRetry(error)) this.#lastUnanswered = Math.max(this.#lastUnanswered, lastOrder);
       throw error;
     }
+  }
+
+  /** Lets the errors so far outlast a hand-over. A later one may come from a `finally` that has closed what its step uses. */
+  keepFailures(): void {
+    this.#parts.failures.noteHandled();
   }
 
   /** Call this when the handler has ended, and so asks for no further outcome. */

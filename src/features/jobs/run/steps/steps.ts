@@ -77,7 +77,7 @@ export class Steps {
     this.standIns = new StandIns({ task, journal, hasStarted, hasOwnPosition: ports.hasOwnPosition });
     this.#runner = new StepRunner(ports, waits, this.#values, this.standIns);
     this.#items = new ItemSteps(journal, hasStarted);
-    this.gate = new StartGate(task, waits, ports.pausePoint);
+    this.gate = new StartGate(task, waits, ports.pausePoint, () => this.#runner.keepFailures());
     this.#root = new Block(
       {
         // Reading `task.signal` would count as the handler's use of it (../run-stop.ts).
@@ -276,15 +276,12 @@ export class Steps {
     this.#waits.stopSuspending();
     const saving = this.#ports.beforeDrain(isSuspension(error));
     await this.#root.activity.drain(isSuspension(error) ? 'suspended' : 'thrown', { awaitsLoops });
-    const isHandOver = isPause(error) && this.gate.isHandingOver === true;
-    await this.#runner
-      .forget(exitOf({ ...end, isStopped: isStopped() || isHandOver }).forgets, error)
-      .catch((cause: unknown) => {
-        logger.warn('the next run may throw the errors of failed steps again', { error: cause });
-      });
+    await this.#runner.forget(exitOf({ ...end, isStopped: isStopped() }).forgets, error).catch((cause: unknown) => {
+      logger.warn('the next run may throw the errors of failed steps again', { error: cause });
+    });
     this.#waits.close();
     await saving;
-    if (isHandOver) return handOver();
+    if (isPause(error) && this.gate.isHandingOver === true) return handOver();
     return isSuspension(error) ? this.#waits.suspension() : error;
   }
 
