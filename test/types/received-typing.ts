@@ -3,12 +3,15 @@
  * when the line below it starts to compile.
  */
 /* oxlint-disable no-unused-vars, typescript/no-unnecessary-type-parameters -- names stand here for their types alone */
+import type { SQLInputValue } from 'node:sqlite';
 import { z } from 'zod';
+import { z as z3 } from 'zod/v3';
 import {
   chain,
   chord,
   group,
   taskClient,
+  valueSchemas,
   type Celeriac,
   type Decimal,
   type Received,
@@ -75,6 +78,12 @@ export function parameters(): void {
   app.batch('t', { size: 2, wait: 1 }, (_items: [site: URL][]) => undefined);
   app.task('t', (_id: number | bigint, _site: string | URL, _folder: Folder, _json: Json, _signal?: AbortSignal) => 0);
   app.task('t', { args: z.object({ site: z.url().transform((text) => new URL(text)) }) }, ({ site }) => site.host);
+  app.task('t', (_init: RequestInit, _form: string | URLSearchParams, _values: SQLInputValue[]) => 0);
+  app.task('t', (_counts: Map<string, number> | Record<string, number>) => 0);
+  // @ts-expect-error -- its items arrive as numbers
+  app.task('t', (_counts: Map<string, number> | Record<string, string>) => 0);
+  // @ts-expect-error -- a small one arrives as a number
+  app.task('t', (_id: string | bigint) => 0);
 
   const pack = app.task('pack', (id: number, { gzip = false } = {}) => gzip && id);
   const bound = app.task(
@@ -95,6 +104,29 @@ export async function generic<Row extends { id: string }>(row: Row, args: z.ZodT
   app.task('t', { args }, () => 0);
   const wrap = app.task('wrap', (given: Row) => ({ row: given }));
   return (await (await wrap.delay(row)).get()).row;
+}
+
+export function wrappers<Args extends unknown[], Result>(handler: (task: TaskContext, ...args: Args) => Result) {
+  return [
+    app.job('t', handler),
+    app.job('t', { maxRetries: 1 }, handler),
+    app.task('t', { bind: true }, handler),
+  ] as const;
+}
+
+export async function wrapped(): Promise<void> {
+  const [double] = wrappers((_task, x: number) => 2 * x);
+  proof<Same<typeof double, Task<[x: number], number>>>();
+  await double.delay(1);
+}
+
+export function inputsOfSchemas(): void {
+  // @ts-expect-error -- a small one arrives as a number
+  app.task('t', { args: z.object({ id: z.bigint() }) }, () => 0);
+  // @ts-expect-error -- it arrives as an object
+  app.job('t', { args: z.object({ counts: z.map(z.string(), z.number()) }) }, () => 0);
+  app.task('t', { args: z.object({ id: z.coerce.bigint(), ...valueSchemas }) }, ({ id }) => id / 2n);
+  app.task('t', { args: z3.object({ id: z3.coerce.bigint() }) }, ({ id }) => id / 2n);
 }
 
 export function schemasOfObjects(): void {

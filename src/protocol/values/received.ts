@@ -8,21 +8,24 @@
 export interface RegisteredTypes {}
 
 type Primitive = string | number | boolean | null | undefined;
+/** These have the shape of a Map, or items that are bigints, but are not converted. */
+type Lookalike = URLSearchParams | ArrayBufferView;
 // oxlint-disable-next-line typescript/no-redundant-type-constituents -- it is never only until a program adds a type
-type Kept = Primitive | Date | Uint8Array | ((...args: never[]) => unknown) | RegisteredTypes[keyof RegisteredTypes];
+type Kept = Primitive | Date | Lookalike | ((...args: never[]) => unknown) | RegisteredTypes[keyof RegisteredTypes];
 /** Known by its tag, so that no `lib` with Temporal is needed. */
 type TemporalValue = { readonly [Symbol.toStringTag]: `Temporal.${string}` };
 /** Its fields are not what is sent. An emitter, such as a stream, also has too many to search. */
 type Opaque = { toJSON(): unknown } | { emit(...args: never[]): unknown };
 
-/** Describes each part of a value that arrives as another type. `number | bigint` and `string | URL` say what arrives. */
+/** Describes each part of a value that arrives as another type. A union such as `string | URL` says what arrives. */
 export type Changes<Value, Depth extends unknown[] = []> = ChangesOfEach<
   Exclude<Value, (number extends Value ? bigint : never) | (string extends Value ? URL | TemporalValue : never)>,
-  [...Depth, 0]
+  [...Depth, 0],
+  Value
 >;
 
 /** `Depth` ends the search in a recursive type. */
-type ChangesOfEach<Value, Depth extends unknown[]> = unknown extends Value
+type ChangesOfEach<Value, Depth extends unknown[], Union> = unknown extends Value
   ? never
   : Depth['length'] extends 7
     ? never
@@ -32,8 +35,10 @@ type ChangesOfEach<Value, Depth extends unknown[]> = unknown extends Value
         ? 'A bigint arrives as number | bigint'
         : Value extends readonly (infer Item)[]
           ? Changes<Item, Depth>
-          : Value extends ReadonlyMap<unknown, unknown>
-            ? 'A Map arrives as a Record'
+          : Value extends ReadonlyMap<unknown, infer Item>
+            ? Record<string, Item> extends Union
+              ? never
+              : 'A Map arrives as a Record'
             : Value extends TemporalValue
               ? `A ${Value[typeof Symbol.toStringTag]} arrives as a string`
               : Value extends URL

@@ -75,6 +75,8 @@ type OtherOptions<Context> = Omit<TaskOptions<Context>, 'bind' | 'args'>;
  */
 type AnyHandler<Late> = (...args: Unless<Late>[]) => unknown;
 type AnyBoundHandler<Context, Late> = (task: Context, ...args: Unless<Late>[]) => unknown;
+/** The handler of a generic wrapper. `AnyBoundHandler` does not match it, because `never[]` is no `Args`. */
+type Wrapped<Context, Args extends unknown[], Returned> = ((task: Context, ...args: Args) => Returned) & Arrives<Args>;
 
 type ChangedArgs<Args extends readonly unknown[]> = { [At in keyof Args]-?: Changes<Args[At]> }[number];
 
@@ -84,8 +86,13 @@ type ChangedArgs<Args extends readonly unknown[]> = { [At in keyof Args]-?: Chan
  */
 export type Arrives<Args extends readonly unknown[]> = Unless<ChangedArgs<Args>>;
 
-/** Refuses a schema that accepts no object, because the arguments of a call are its fields. */
-export type OfObject<Schema extends StandardSchema> = Schema & Unless<NoObject<SchemaInput<Schema>>>;
+/** Refuses a schema that accepts no object, whose fields are the arguments, or that expects a type that does not arrive. */
+export type OfObject<Schema extends StandardSchema> = Schema & Unless<SchemaProblem<Schema>>;
+type SchemaProblem<Schema extends StandardSchema> = NoObject<SchemaInput<Schema>> | ChangedInput<Schema>;
+/** zod 3, which has `_parse`, is exempt: it gives `z.coerce.bigint()` the type of `z.bigint()`. */
+type ChangedInput<Schema extends StandardSchema> = Schema extends { _parse: unknown }
+  ? never
+  : `${Changes<SchemaInput<Schema>> & string}. Let the schema accept that, and coerce or transform it`;
 type NoObject<Input> = unknown extends Input
   ? never
   : [Exclude<Extract<Input, object>, readonly unknown[]>] extends [never]
@@ -106,11 +113,11 @@ interface Refusals<Context, Kind extends TaskKind> {
 
 type Explained<Handler, Schema = unknown> = StandardSchema extends Schema
   ? Or<
-      `${ChangedArgs<WithoutContext<ParametersOf<Handler>>> & string}. Declare that, or build the value with a schema`,
+      `${ChangedArgs<WithoutContext<ParametersOf<Handler>>> & string}. Declare that, build the value with a schema, or list a registered class in RegisteredTypes`,
       'The handler must be a function or have a method run, which takes the running task first if it is bound'
     >
   : Or<
-      NoObject<SchemaInput<Extract<Schema, StandardSchema>>>,
+      SchemaProblem<Extract<Schema, StandardSchema>>,
       "The handler must take the schema's output, after the running task if it is bound"
     >;
 type Or<Text, Otherwise> = [Text] extends [never] ? Otherwise : Text;
@@ -239,6 +246,13 @@ export interface DefineTask<Context, Kind extends TaskKind> extends Refusals<Con
     options: Options & FromOptionsVariable<Options>,
     handler: Handler & AnyHandler<Late> & Arrives<WithoutContext<ArgsOf<Handler>>>,
   ): ApplyKind<Kind, WithoutContext<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
+
+  /** Registers a bound task in a generic wrapper. */
+  <Args extends unknown[], Returned>(
+    name: string,
+    options: OtherOptions<Context> & { readonly bind: true; readonly args?: never },
+    handler: Wrapped<Context, Args, Returned>,
+  ): ApplyKind<Kind, Args, TaskResult<Returned>>;
 }
 
 /** The overloads of `app.job`: those of `app.task` with `bind: true`, which it sets together with `job`. */
@@ -262,6 +276,17 @@ export interface DefineJob<Context, Kind extends TaskKind> extends Refusals<Cont
     options: Omit<OtherOptions<Context>, 'job'> & { readonly args?: never },
     handler: Handler & AnyBoundHandler<Context, Late> & Arrives<WithoutFirst<ArgsOf<Handler>>>,
   ): ApplyKind<Kind, WithoutFirst<ArgsOf<Handler>>, TaskResult<ReturnOf<Handler>>>;
+
+  /** In a generic wrapper. */
+  <Args extends unknown[], Returned>(
+    name: string,
+    ...rest:
+      | [handler: Wrapped<Context, Args, Returned>]
+      | [
+          options: Omit<OtherOptions<Context>, 'job'> & { readonly args?: never },
+          handler: Wrapped<Context, Args, Returned>,
+        ]
+  ): ApplyKind<Kind, Args, TaskResult<Returned>>;
 }
 
 /**
