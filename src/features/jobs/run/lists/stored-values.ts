@@ -79,10 +79,11 @@ export class StoredValues {
         type: { type: 'Error', error, hasJson },
       };
     }
-    if (!hasJson && types.isSet(value)) return { json: [...value], type: { type: 'Set' } };
+    if (!hasJson && types.isSet(value)) return { json: [...value], type: { type: 'Set', ...lostOf(value) } };
     if (!hasJson && types.isMap(value)) return convertMap(value);
     const tag = String(Reflect.get(value, Symbol.toStringTag));
     if (tag === 'URL') return { json, type: { type: 'URL' } };
+    if (tag === 'URLSearchParams') return { json: [...(value as URLSearchParams)], type: { type: tag } };
     if (tag.startsWith('Temporal.')) {
       // The text has 1,500 milliseconds as 1.5 seconds.
       const { seconds, milliseconds, microseconds, nanoseconds } = value as Temporal.Duration;
@@ -117,14 +118,17 @@ export class StoredValues {
       case 'bigint':
         return BigInt(value as number);
       case 'Set':
-        return new Set(value as unknown[]);
+        return withLost(new Set(value as unknown[]), marked.lost, 'a member of a subclass of Set');
       case 'Map': {
         const values = new Map(Object.entries(value as Fields));
         const keys = marked.keys.map((key) => (Array.isArray(key) ? BigInt(key[0] as string) : key));
-        return new Map(keys.map((key) => [key, values.get(mapKey(key))]));
+        const map = new Map(keys.map((key) => [key, values.get(mapKey(key))]));
+        return withLost(map, marked.lost, 'a member of a subclass of Map');
       }
       case 'URL':
         return new URL(value as string);
+      case 'URLSearchParams':
+        return new URLSearchParams(value as [string, string][]);
       case 'Temporal': {
         const revived = Temporal[marked.name as 'Duration'].from(value as string);
         return marked.units === undefined ? revived : revived.with(marked.units);
@@ -137,7 +141,7 @@ export class StoredValues {
       }
       case 'instance':
         (this.#instances ??= new WeakMap()).set(value as Fields, marked);
-        return withLostGetters(value as Fields, marked);
+        return withLost(value as Fields, marked.getters, `a getter of ${marked.name}`);
       default:
         return value; // A type of a later release.
     }
@@ -149,7 +153,12 @@ function convertMap(map: ReadonlyMap<unknown, unknown>): Conversion {
   const json = new Map(Array.from(map, ([key, item]) => [mapKey(key), item]));
   if (json.size < map.size) throw new TypeError('two keys of a Map have the same text, as 1 and "1" do');
   const keys = Array.from(map.keys(), (key) => (typeof key === 'bigint' ? [String(key)] : key));
-  return { json, type: { type: 'Map', keys } };
+  return { json, type: { type: 'Map', keys, ...lostOf(map) } };
+}
+
+function lostOf(collection: object): { readonly lost?: readonly string[] } {
+  const lost = [...Object.getOwnPropertyNames(collection), ...gettersOf(collection)].filter((name) => name !== 'size');
+  return lost.length === 0 ? {} : { lost };
 }
 
 /** Changes if code adds to an error, as in `error.row = 3`. */
@@ -164,16 +173,16 @@ function addJson(error: Error, json: unknown): void {
   Object.defineProperty(error, 'toJSON', { value: () => json, configurable: true });
 }
 
-function withLostGetters(fields: Fields, { name, getters }: TypeOf<'instance'>): Fields {
-  for (const getter of getters.filter((key) => !Object.hasOwn(fields, key)))
-    Object.defineProperty(fields, getter, {
+function withLost(fields: object, names: readonly string[] | undefined, what: string): object {
+  for (const name of (names ?? []).filter((key) => !Object.hasOwn(fields, key)))
+    Object.defineProperty(fields, name, {
       get: () => {
         throw new TypeError(
-          `"${getter}" is a getter of ${name}, but a step or list stores only the fields of an instance. Return its value as a field, or register the class with registerType()`,
+          `"${name}" is ${what}, which a step or list does not store. Return its value as a field of a plain object, or register the class with registerType()`,
         );
       },
       set: (item: unknown) => {
-        defineOwn(fields, getter, item);
+        defineOwn(fields as Fields, name, item);
       },
       configurable: true,
     });

@@ -111,9 +111,11 @@ export const NOTE_PREFIXES: Readonly<Record<keyof StepNotes, string>> = {
 export type Mark = readonly (string | MarkedType)[];
 
 export type MarkedType =
-  | { readonly type: 'bigint' | 'Set' | 'URL' }
+  | { readonly type: 'bigint' | 'URL' | 'URLSearchParams' }
+  /** `lost` names the fields and getters of a subclass. */
+  | { readonly type: 'Set'; readonly lost?: readonly string[] }
   /** A bigint among the keys is a list of its digits. */
-  | { readonly type: 'Map'; readonly keys: readonly unknown[] }
+  | { readonly type: 'Map'; readonly keys: readonly unknown[]; readonly lost?: readonly string[] }
   | { readonly type: 'Temporal'; readonly name: string; readonly units?: Readonly<Record<string, number>> }
   /** `error` has the form of a thrown one. */
   | { readonly type: 'Error'; readonly error: Pick<Error, 'name' | 'message'>; readonly hasJson: boolean }

@@ -28,6 +28,7 @@ const keyed = new Map<unknown, unknown>([
 ]);
 const VALUES: [string, unknown, string][] = [
   ['a bigint', 42n, '42'],
+  ['URLSearchParams', new URLSearchParams('a=1&a=2'), '[["a", "1"], ["a", "2"]]'],
   ['a long bigint', 2n ** 70n, '1180591620717411303424'],
   ['a Set', new Set(['a', new Map()]), '["a", {}]'],
   ['a Map', keyed, '{"b": [1], "1": "text", "3": null, "null": true, "__proto__": {"a": 1}}'],
@@ -151,6 +152,18 @@ test('the marks of an item do not apply to the result that has replaced it', asy
     }),
   );
   expect((await run(list)).results).toStrictEqual([{ name: 'Ann', message: 'a longer text than before' }]);
+});
+
+test.each<new () => object>([Map, Set])('a field of a subclass of %p throws when it is read', async (Base) => {
+  class Totals extends Base {
+    readonly unit = 'EUR';
+  }
+  const run = newJob();
+  for (const work of [() => new Totals(), fail]) {
+    const totals = await run((task) => task.step('outer', () => task.step('inner', work)));
+    expect(totals).toHaveProperty('size', 0);
+    expect(() => totals.unit).toThrow(`"unit" is a member of a subclass of ${Base.name}`);
+  }
 });
 
 describe('a getter of an instance', () => {
