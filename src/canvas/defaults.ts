@@ -4,7 +4,7 @@
  * argument is for.
  */
 import { IS_SIGNATURE } from '../protocol/signature.ts';
-import { hasUndefined, withDefaults } from '../tasks/arguments/defaults.ts';
+import { passesUndefined, withDefaults } from '../tasks/arguments/defaults.ts';
 import { isObjectNotArray, listOf } from '../util/values/objects.ts';
 import type { CanvasApp } from './canvas-app.ts';
 import { nested } from './nesting.ts';
@@ -43,9 +43,9 @@ function visit(part: Part, supplied: number | null): void {
 }
 
 function visitTask(part: Part, supplied: number | null): void {
-  if (!hasUndefined(part.args)) return;
+  if (!passesUndefined(part)) return;
   const own = part.options['headers'];
-  const call = { args: part.args, ...(isObjectNotArray(own) && { headers: own }) };
+  const call = { args: part.args, kwargs: part.kwargs, ...(isObjectNotArray(own) && { headers: own }) };
   const { args, headers } = withDefaults(call, part.app?.canvas.parametersOf?.(part.task) ?? [], supplied);
   part.args = args;
   if (headers !== undefined) part.options['headers'] = headers;

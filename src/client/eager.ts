@@ -255,7 +255,7 @@ export function receivedCall(
     () => roundTrip([sent.args, options.kwargs ?? {}] as const, serializer),
     () => ({ name: definition.name, logger: app.logger }),
   );
-  return { ...options, args: restoreOmitted(args, sent.headers), kwargs };
+  return { ...options, ...sent, args: restoreOmitted(args, sent.headers), kwargs };
 }
 
 /**

@@ -160,10 +160,9 @@ export async function runTask<Args extends readonly unknown[], Result>(
   let request = createRequest({
     hostname: 'celery@test',
     ...fields,
-    headers,
     id: fields.id ?? randomUUID(),
     task: definition.name,
-    ...argumentsOf(task, call, (message) => app.logger.warn(message)),
+    ...argumentsOf(task, call, headers, (message) => app.logger.warn(message)),
   });
   let context = new TaskContext(definition, { ...request }, runtime, controller);
   const given = progressOf(context, recorded.values, startVersion);
@@ -176,7 +175,10 @@ export async function runTask<Args extends readonly unknown[], Result>(
   let outcome = await runOnce();
   while (outcome.kind === 'paused' && interruptions.isRequested) {
     // The arguments are decoded anew, because the handler may have changed them.
-    request = await interruptions.resume(definition, { ...request, ...argumentsOf(task, call, () => undefined) });
+    request = await interruptions.resume(definition, {
+      ...request,
+      ...argumentsOf(task, call, request.headers, () => undefined),
+    });
     context = new TaskContext(definition, { ...request }, runtime, controller);
     // A supplied error keeps its class, because the handler may not have seen it yet.
     storedValuesOf(context).encode(options.steps, () => undefined);
@@ -267,25 +269,26 @@ function warnOfUnknown({ logger }: CoreApp, options: RunTaskOptions): void {
 function argumentsOf(
   task: Pick<Task, 'app' | 'definition'>,
   { args = [], kwargs = {} }: RunTaskOptions,
+  headers: TaskRequest['headers'],
   warn: (message: string) => void,
-): Pick<TaskRequest, 'args' | 'kwargs'> {
+): Pick<TaskRequest, 'args' | 'kwargs' | 'headers'> {
   const { definition } = task;
   const app = task.app as CoreApp;
   const serializer = app.sendOptionsOf(definition).serializer ?? app.config.taskSerializer;
   try {
-    const sent = withDefaults({ args }, definition.parameters);
+    const sent = withDefaults({ args, kwargs, headers }, definition.parameters);
     const { doubles, ...received } = refuseEmptied(() => receivedArguments(sent.args, kwargs, serializer));
     if (doubles.length > 0)
       warn(
         `runTask passes ${doubles.join(', ')} to ${definition.name} without serializing. A worker receives only data, without functions or classes.`,
       );
-    return { ...received, args: restoreOmitted(received.args, sent.headers) };
+    return { ...received, args: restoreOmitted(received.args, sent.headers), headers: sent.headers ?? headers };
   } catch (error) {
     if (!(error instanceof EncodeError)) throw error;
     // Such a test can be right: a worker calls an errback directly, with an Error.
     const reason = error.message.replace('value.', '');
     warn(`runTask passes arguments to ${definition.name} that delay() would refuse: ${reason}`);
-    return { args, kwargs };
+    return { args, kwargs, headers };
   }
 }
 

@@ -1,15 +1,22 @@
 /** Lets an `undefined` argument arrive, or select its parameter's default, as in a JavaScript call. JSON would turn it into null. */
 import { absentNames, omittedOf, restoreOmitted, withOmitted } from '../../protocol/omitted.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { Args, Kwargs } from './binding.ts';
 import { orderedNames, type Parameter } from './parameters.ts';
 
 interface Call {
   readonly args: Args;
+  readonly kwargs?: Kwargs;
   readonly headers?: Kwargs;
 }
 
 export function hasUndefined(args: unknown): args is Args {
   return Array.isArray(args) && args.includes(undefined);
+}
+
+/** Returns true if a call has `undefined` among its positional or keyword arguments. */
+export function passesUndefined({ args, kwargs }: Partial<Call>): boolean {
+  return hasUndefined(args) || (isObjectNotArray(kwargs) && hasUndefined(Object.values(kwargs)));
 }
 
 /**
@@ -22,7 +29,8 @@ export function withDefaults(call: Call, parameters: readonly Parameter[], suppl
   // A signature may have been marked before, when it was stored or by a `taskClient`.
   const earlier = omittedOf(call.headers);
   const args = argsWithDefaults(restoreOmitted(call.args, call.headers), parameters, supplied);
-  const omitted = [...omittedIn(args), ...earlier.filter((entry) => Number(entry) >= 0)];
+  const absent = earlier.filter((entry) => typeof entry === 'string' || Number(entry) >= 0);
+  const omitted = [...omittedIn(args), ...new Set([...absent, ...unsetIn(call.kwargs ?? {}, parameters)])];
   return omitted.length + earlier.length === 0 ? { args } : { args, headers: withOmitted(call.headers, omitted) };
 }
 
@@ -31,16 +39,22 @@ function omittedIn(args: Args): number[] {
   return args.flatMap((value, at) => (value === undefined ? [at - args.length] : []));
 }
 
+/** Returns the keywords that are `undefined` and would be missed. Without known parameters, that may be any of them. */
+function unsetIn(kwargs: Kwargs, parameters: readonly Parameter[]): string[] {
+  const names =
+    parameters.length === 0 ? Object.keys(kwargs) : parameters.flatMap(({ name, required }) => (required ? name : []));
+  return names.filter((name) => name in kwargs && kwargs[name] === undefined);
+}
+
 /** Returns the header's entries for a retry or resume, whose arguments may have moved between `args` and `kwargs`. */
 export function omittedInNext(
   { args, kwargs }: { readonly args: Args; readonly kwargs: Kwargs },
   before: Call,
   parameters: readonly Parameter[],
 ): (number | string)[] {
-  const unset = parameters.filter(({ name, required }) => required && name in kwargs && kwargs[name] === undefined);
   return [
     ...omittedIn(args),
-    ...unset.map(({ name }) => name),
+    ...unsetIn(kwargs, parameters),
     ...absentNames(before.args, before.headers, orderedNames(parameters)),
   ];
 }

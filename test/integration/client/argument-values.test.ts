@@ -207,6 +207,22 @@ test('a resumed job gets its checkpoint in a parameter that its sender has omitt
   expect(await app.asyncResult(await manager.resumeJob(first.id)).get({ timeout: 30 })).toEqual(['a', { page: 2 }]);
 });
 
+test('a keyword argument that is undefined arrives as undefined', async () => {
+  const kwargs = { text: 'a', limit: undefined };
+  const eager = autoClose(new Celeriac('eager', { taskAlwaysEager: true }));
+  const searchEagerly = eager.task('search', (text: string, limit?: number) => inspect([text, limit]));
+  const stored = JSON.parse(JSON.stringify(web.signature('search', { kwargs }))) as SignatureLike;
+  const results = await Promise.all([
+    get(search.applyAsync({ kwargs })),
+    get(web.sendTask('searchAgain', { kwargs })),
+    get(web.signature(stored).delay()),
+    get(chain(letter.s(), app.signature('search', { kwargs: { limit: undefined } })).delay()),
+    get(searchEagerly.applyAsync({ kwargs })),
+    runTask(search, { kwargs }).then(({ result }) => result),
+  ]);
+  expect(results).toEqual(results.map(() => "[ 'a', undefined ]"));
+});
+
 test('a periodic task keeps its undefined in the JSON of its entry', () => {
   const name = web.addPeriodicTask(30, search.si('a'));
   expect(web.periodicTasks.entries.get(name)?.options).toEqual({ headers: { celeriac_omitted: [-1] } });

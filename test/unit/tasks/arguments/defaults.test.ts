@@ -19,6 +19,13 @@ test.each<[source: string, given: unknown[], args: unknown[], omitted: number[] 
   expect(withDefaults({ args: given }, parametersOf(source))).toStrictEqual(expected);
 });
 
+test('a keyword that is undefined is listed, unless its parameter is known to have a default', () => {
+  const call = { args: [], kwargs: { id: 1, size: _, days: _ } };
+  const parameters = parametersOf('(id, size, days = 30) => 0');
+  expect(withDefaults(call, parameters).headers).toStrictEqual({ celeriac_omitted: ['size'] });
+  expect(withDefaults(call, []).headers).toStrictEqual({ celeriac_omitted: ['size', 'days'] });
+});
+
 test("the caller's headers stay", () => {
   const call = { args: [1, _, true], headers: { tenant: 'a' } };
   const { headers } = withDefaults(call, parametersOf('(id, at = Date.now(), isDry = false) => 0'));
