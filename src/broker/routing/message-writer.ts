@@ -11,7 +11,7 @@ export interface MessageWrite {
   readonly key: string;
   readonly text: string | Buffer;
   readonly mark?: SendMark | undefined;
-  /** The run record that the message deletes (handover.ts). */
+  /** The run record that the message deletes (end-record.ts). */
   readonly ends?: { readonly recordsKey: string; readonly answersKey: string; readonly name: string };
 }
 

@@ -2,7 +2,7 @@
  * Canvas operations (callbacks, errbacks, chains and chords) that run when a task has finished. Follow-up tasks are
  * sent on behalf of the finished task, so they have it as their parent and are listed among its children.
  */
-import { HANDOVER, type HandingOver } from '../../broker/routing/handover.ts';
+import { END_RECORD, type EndingRecord } from '../../broker/routing/end-record.ts';
 import type { WireException } from '../../protocol/exceptions.ts';
 import { EncodedJson } from '../../protocol/serializers/json.ts';
 import type { ResultTuple } from '../../protocol/result-meta.ts';
@@ -76,8 +76,8 @@ export function followUps(ports: FollowUpPorts): FollowUps {
     sendFollowUps: (request, value, children) => {
       const { id, headers, body } = request;
       const finished = { id, rootId: headers.rootId, embed: body.embed };
-      return inTask(request, children, (context: HandingOver) => {
-        context[HANDOVER] = request.handover;
+      return inTask(request, children, (context: EndingRecord) => {
+        context[END_RECORD] = request.endRecord;
         return sendFollowers(finished, toSend(value), ports.app);
       });
     },

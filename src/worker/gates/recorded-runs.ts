@@ -8,14 +8,14 @@
  *
  * The record of a finished run does no harm if the run has stored its result, which lost-runs.ts then finds. But a result
  * is stored after the follow-ups are sent, so a run with an errback could get both ends. Its first follow-up therefore
- * deletes the record as it is queued (broker/routing/handover.ts), and any other outcome waits for the deletion.
+ * deletes the record as it is queued (broker/routing/end-record.ts), and any other outcome waits for the deletion.
  */
 import type { RunRecord } from '../../broker/base/holder.ts';
 import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { OwnedResources } from '../../broker/leases/reconciler.ts';
 import { recordName, RunRecords } from '../../broker/leases/run-records.ts';
 import { END_RUNS, REWRITE_RUN } from '../../broker/leases/scripts.ts';
-import type { Handover } from '../../broker/routing/handover.ts';
+import type { EndRecord } from '../../broker/routing/end-record.ts';
 import { isFollowed } from '../../canvas/follow-ups/followers.ts';
 import { entryText } from '../../protocol/redelivery.ts';
 import type { Outcome } from '../../tasks/outcome/outcome.ts';
@@ -82,8 +82,8 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     // A cold stop may end the process before this failure is stored. So the record stays until `settled`, and another
     // worker can store the same failure from it.
     if (outcome.kind === 'lost' && outcome.reason !== undefined) return undefined;
-    if (outcome.kind !== 'success' || !this.#mayHandOver(request)) return this.#end(request);
-    request.handover = this.#handoverOf(request);
+    if (outcome.kind !== 'success' || !this.#mayEndWithFollowUp(request)) return this.#end(request);
+    request.endRecord = this.#endRecordOf(request);
     return undefined;
   }
 
@@ -169,7 +169,7 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
   }
 
   /** A job's end has effects before its follow-ups are sent, and a message for another broker cannot reach the record. */
-  #mayHandOver(request: Request): boolean {
+  #mayEndWithFollowUp(request: Request): boolean {
     const { config, features } = this.#ports;
     return (
       isFollowed(request.body.embed) &&
@@ -180,7 +180,7 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     );
   }
 
-  #handoverOf(request: Request): Handover {
+  #endRecordOf(request: Request): EndRecord {
     const end = (): Promise<boolean> => this.#end(request).then(() => !request.isFenced);
     let ending: Promise<boolean> | undefined;
     return (queue) => {

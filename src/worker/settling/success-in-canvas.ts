@@ -39,7 +39,7 @@ export async function succeedInCanvas(
 
 /** Deletes the run's record, unless a follow-up has done that. Returns false if its outcome must be dropped. */
 async function mayEnd(request: Request): Promise<boolean> {
-  if ((await request.handover?.()) !== false) return true;
+  if ((await request.endRecord?.()) !== false) return true;
   request.end = FENCED;
   return false;
 }

@@ -9,11 +9,11 @@ import type { RunRecord } from '../base/holder.ts';
  * Deletes the record, once. Resolves to false if another process has taken it, so that nothing may be sent or stored.
  * @param queue - used by the first call only. If it resolves to false, the record is deleted by a call of its own.
  */
-export type Handover = (queue?: (record: RunRecord) => Promise<boolean>) => Promise<boolean>;
+export type EndRecord = (queue?: (record: RunRecord) => Promise<boolean>) => Promise<boolean>;
 
 /** A property of the context in which follow-ups are sent, so that the app's copy of the package sees it. */
-export const HANDOVER = Symbol.for('celeriac.handover');
+export const END_RECORD = Symbol.for('celeriac.endRecord');
 
-export interface HandingOver {
-  [HANDOVER]?: Handover | undefined;
+export interface EndingRecord {
+  [END_RECORD]?: EndRecord | undefined;
 }
