@@ -32,10 +32,10 @@ beforeAll(() => {
 async function survives(kind: Kind, released?: NewSurvivor): Promise<void> {
   const { points, missed, late, faults } = await sweep((database) => new CrashRun(kind, database, released), databases);
   expect(faults).toEqual([]);
-  // Even the shortest job is fetched, registered, started, stored and acknowledged.
+  // Even the shortest job is fetched, started, stored and acknowledged.
   const reached = points.filter((point) => !missed.includes(point));
   expect(reached).toEqual(expect.arrayContaining(['fetch #1', 'job-start #1', 'progress #1', 'ack #1']));
-  expect(reached.length).toBeGreaterThan(Math.max(8, points.length / 2));
+  expect(reached.length).toBeGreaterThan(Math.max(6, points.length / 2));
   if (kind.followUps !== undefined || Object.values(WITH_REPLACEMENT).includes(kind)) expect(late).not.toEqual([]);
 }
 
