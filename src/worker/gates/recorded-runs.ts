@@ -3,8 +3,9 @@
  * record, in the same call.
  *
  *   the run                          loses its record      if another worker has failed it as lost, its outcome
- *   has no errback, chain or chord   after its outcome     replaces the failure
- *   has one                          before its outcome    is dropped, because those have reacted to the failure
+ *   has an errback, chain or chord   before its outcome    is dropped, because those have reacted to the failure
+ *   has none, and stores a result    after its outcome     replaces the failure
+ *   has none, and stores none        before its outcome    is reported too
  *
  * The record of a finished run does no harm if the run has stored its result, which lost-runs.ts then finds. But a result
  * is stored after the follow-ups are sent, so a run with an errback could get both ends. Its first follow-up therefore
@@ -29,8 +30,8 @@ import type { Uses } from './components.ts';
 
 /** The records of runs that have stored their results are collected for this long, and deleted in one call. */
 const COLLECT_MS = 10;
-/** A stop waits this long for the last deletions, which a Redis that refuses writes would hold up forever. */
-const CLOSE_MS = 2000;
+/** How long a stop or a plain task's outcome waits for a deletion, which a Redis that refuses writes would hold up forever. */
+const MAX_WAIT_MS = 2000;
 /** Keeps a call within the limit of Lua's `unpack`. */
 const MAX_NAMES = 2000;
 const TAKEN = 'it was failed, rerun or revoked while this worker counted as dead';
@@ -75,9 +76,12 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
       .then((isOurs) => isOurs && (this.#isCertain(request) || this.#mayStart(request)));
   }
 
-  /** Deletes the record of a run with follow-ups, and marks the run as fenced if its outcome must be dropped. */
+  /** Deletes the record of a run with follow-ups or without a result, and marks the run as fenced if its outcome must be dropped. */
   beforeOutcome(request: Request, outcome: Outcome): Promise<void> | undefined {
-    if (hasNoFailureFollowUps(request.body.embed)) return undefined;
+    if (hasNoFailureFollowUps(request.body.embed)) {
+      const keepsRecord = this.#storesResult(request) || outcome.kind === 'lost';
+      return keepsRecord ? undefined : withTimeout(MAX_WAIT_MS, this.#delete(request.delivery));
+    }
     if (!this.#isCertain(request)) return this.#end(request);
     // A cold stop may end the process before this failure is stored. So the record stays until `settled`, and another
     // worker can store the same failure from it.
@@ -96,7 +100,7 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
 
   settled(delivery: Delivery, request?: Request): void {
     if (delivery.record === undefined || request === undefined) return;
-    if (!this.#hasStoredEnd(request) || this.#writes.has(delivery)) return void this.#delete(delivery);
+    if (request.end?.kind !== 'success' || this.#writes.has(delivery)) return void this.#delete(delivery);
     this.#collected.push(delivery.record);
     delivery.record = undefined;
     this.#timer ??= setTimeout(this.#deleteCollected, COLLECT_MS);
@@ -114,7 +118,7 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
   async close(): Promise<void> {
     this.destroy();
     await withTimeout(
-      CLOSE_MS,
+      MAX_WAIT_MS,
       this.#deleteStale().then(() => this.#deletions.idle()),
     );
   }
@@ -191,8 +195,8 @@ export class RecordedRuns implements WorkerFeature, OwnedResources {
     };
   }
 
-  #hasStoredEnd({ end, ignoresResult }: Request): boolean {
-    return end?.kind === 'success' && !ignoresResult && this.#ports.backend.isEnabled;
+  #storesResult({ ignoresResult }: Request): boolean {
+    return !ignoresResult && this.#ports.backend.isEnabled;
   }
 
   /** Returns true if no other process can have taken the run's record. */

@@ -164,6 +164,17 @@ test('a plain task keeps its record until its result is stored, and is not faile
   expect(s.lines.filter((line) => line.includes('WorkerLostError') && line.includes('[stored]'))).toEqual([]);
 });
 
+test('a task that ignores its result succeeds only once its record is gone, because nothing else shows its end', async () => {
+  const s = await shop({ taskIgnoreResult: true });
+  const isSucceeded = (): boolean => s.lines.some((line) => line.includes('[quiet] succeeded'));
+  const deleting = s.proxy.hold('command', calls(END_RUNS));
+  await s.client.sendTask('note', { taskId: 'quiet', args: ['pay nothing'] });
+  const trap = await deleting;
+  expect(isSucceeded()).toBe(false);
+  trap.pass();
+  await until('the success', isSucceeded);
+});
+
 test.each([{}, { taskIgnoreResult: true }])(
   'finished tasks leave no record, with the settings %j',
   async (settings) => {
