@@ -4,17 +4,22 @@ import { absolute, duration } from '../format.ts';
 import { State, toneOf } from './basics.tsx';
 import { isOpen } from './task-actions.tsx';
 
+/** True if the task is still in a state that no event has reported, so that its time is only when it was noticed. */
+const isOpenSinceUnknown = (steps: readonly Step[]): boolean => steps.at(-1)?.is_derived === true && isOpen(steps.at(-1)?.state ?? '');
+
 /** Returns the time of each step, and then the end of the last one, in Unix seconds. */
 function boundsOf(steps: readonly Step[]): number[] {
   let latest = 0;
   // The steps are in causal order, but their times come from the clocks of different machines.
   const starts = steps.map(({ time }) => (latest = Math.max(latest, Date.parse(time) / 1000)));
-  return [...starts, isOpen(steps.at(-1)?.state ?? '') ? Math.max(latest, Date.now() / 1000) : latest];
+  const isGrowing = isOpen(steps.at(-1)?.state ?? '') && !isOpenSinceUnknown(steps);
+  return [...starts, isGrowing ? Math.max(latest, Date.now() / 1000) : latest];
 }
 
 /** Says for how long the task has been in its state, or how long its last run took. */
 export function durationOf({ state, runtime, steps }: Task): string | null {
   if (state === 'SUCCESS' && runtime !== null) return `after ${duration(runtime)}`;
+  if (isOpenSinceUnknown(steps)) return null;
   const isUnfinished = isOpen(state);
   const at = isUnfinished ? steps.length - 1 : steps.findLastIndex((step) => step.state === 'STARTED');
   const [start = 0, end = 0] = boundsOf(steps).slice(at);
@@ -37,7 +42,7 @@ export function Timeline({ steps, shownError }: { steps: readonly Step[]; shownE
           (exception === shownError && at === steps.length - 1);
         return (
           <li>
-            <time dateTime={time}>{absolute(time)}</time>
+            <time dateTime={time}>{at === steps.length - 1 && isOpenSinceUnknown(steps) && 'by '}{absolute(time)}</time>
             <span>
               <State of={state === 'PENDING' && !is_derived ? 'sent' : state} />{' '}
               <span class="quiet">

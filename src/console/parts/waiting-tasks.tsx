@@ -164,6 +164,7 @@ function WaitsFor({
     is_worker_lost,
     is_revoked,
     is_expired,
+    can_start,
     waiting_steps: steps,
   },
 }: {
@@ -185,7 +186,7 @@ function WaitsFor({
   // The list knows only where a message is, so it cannot name the limit. The task's page asks the workers for that.
   if (state === 'limited') return <>a limit or its turn</>;
   if (state === 'reserved') return <>{worker ?? 'its worker'} to start it</>;
-  if (state === 'queued')
+  if (state === 'queued' && !can_start)
     return ahead ? <a href={linkToAhead(ahead, { queue, state })}>{count(ahead)} ahead of it</a> : <>a worker</>;
   return (
     <>

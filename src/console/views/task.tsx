@@ -90,7 +90,7 @@ export function TaskView({ id }: Route) {
       ) : (
         (job === undefined || why.data.resumed_as === null) && <Explanation why={why.data} workflow={workflow} />
       )}
-      {job !== undefined && (
+      {job !== undefined && why.data?.waits_for?.kind !== 'job-resume' && (
         <p class="explanation">
           It is a job. {successorSentences(job)}
           <a href={link('jobs', id)}>Open the job</a>

@@ -29,11 +29,13 @@ export async function failedBefore(
 ): Promise<Blocker | undefined> {
   const { worker, isJob, parentId, doneAtMs, exception } = await storedState(ports, id);
   if (worker !== null || isJob || excerpt.task(id) !== undefined) return undefined;
+  const flags = new Flags(ports.redis, new HistoryKeys(ports.settings.keys));
+  // A discard erases the failure, which was the only sign of the run if its worker sends no events.
+  if ((await flags.read('discarded', [id])).size > 0) return undefined;
   const before = await predecessorsOf(ports, fleet, search, id, excerpt);
   if (before?.blockedBy !== undefined) return before.blockedBy;
   const blockerWith = async (taskId: string): Promise<Blocker> =>
     asBlocker(ports, (await survey(ports, fleet, [taskId], search)).surveyed.get(taskId) as Surveyed);
-  const flags = new Flags(ports.redis, new HistoryKeys(ports.settings.keys));
   // The flag may be left from an earlier call with this id, so it counts only if the stored error is that of a purge.
   const purgedId = exception?.includes('purged') ? (await flags.read('after-purged', [id])).get(id) : undefined;
   if (purgedId !== undefined) return blockerWith(purgedId);

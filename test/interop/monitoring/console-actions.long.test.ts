@@ -1,12 +1,13 @@
 /** The console offers only what the manager allows, and says what has happened. With a Python worker. */
-import { afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { Locator, Page } from 'playwright-core';
 import { Celeriac, chain, RedBeat, type Job, type JobManager } from '../../../src/index.ts';
 import { hasChromium, Operator, yes } from '../../support/console.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
+import { closedGate } from '../../support/gate.ts';
 import { untilRecording } from '../../support/history.ts';
 import { API_KEYS, keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
-import { startPythonWorker } from '../../support/processes.ts';
+import { startPythonWorker, startWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
@@ -16,6 +17,7 @@ const DAY = 86_400;
 
 (hasChromium ? describe : describe.skip)('the actions of the console', () => {
   const redis = useRedis();
+  let broker: string;
   let app: Celeriac;
   let api: JobApi;
   let jobs: JobManager;
@@ -34,6 +36,7 @@ const DAY = 86_400;
     };
     shop.task('work', work);
     shop.task('post', { deadLetterQueue: 'failed' }, work);
+    shop.task('post quietly', { deadLetterQueue: 'failed', sendEvents: false }, work);
     shop.task('hold', (name: string) => gate(name).promise);
     shop.task('order', { bind: true, job: true }, async (task, name: string) => {
       await task.step('charge', () => void charged.push(name));
@@ -47,7 +50,7 @@ const DAY = 86_400;
   }
 
   beforeAll(async () => {
-    const broker = redis.freshDb();
+    broker = redis.freshDb();
     app = autoClose(
       new Celeriac('shop', { brokerUrl: broker, resultBackend: broker, workerSendTaskEvents: true, beatScheduler }),
     );
@@ -427,6 +430,56 @@ const DAY = 86_400;
     await operator.sees('0 messages sent again.', page.locator('.notice.bad'));
   });
 
+  test('a discarded dead letter without events is not blamed on a task with the same error', async () => {
+    declined.add('same');
+    for (const taskId of ['quiet-1', 'quiet-2']) await app.sendTask('post quietly', { args: ['same'], taskId });
+    await Promise.all([untilState('quiet-1', 'FAILURE'), untilState('quiet-2', 'FAILURE')]);
+    await until('the discard', async () => (await api.app.deadLetters.discard(['quiet-1'])).length > 0);
+    expect(await api.app.why('quiet-1')).not.toHaveProperty('blockedBy');
+    await until('the other discard', async () => (await api.app.deadLetters.discard(['quiet-2'])).length > 0);
+  });
+
+  test('a failed job is not offered for a restart once its restart has completed', async () => {
+    await ended('done since', 'failed');
+    gate('done since').resolve();
+    await untilStatus(await jobs.restartJob('done since'), 'completed');
+    const job = await jobs.getJob('done since');
+    // A restart within ten seconds only returns the last one.
+    const clock = jest.spyOn(Date, 'now').mockReturnValue(Date.now() + 10_000);
+    const checked = jobs.check('restart', job).finally(() => clock.mockRestore());
+    await expect(checked).rejects.toThrow('that has done its work');
+  });
+
+  test('the page of a lost task offers what works', async () => {
+    const options = {
+      settings: { celeriac_lease_seconds: 2 },
+      args: ['-E', '-Q', 'doomed'],
+    };
+    const doomed = await startWorker({ broker }, options);
+    const ids = ['lost-again', 'lost-for-good'];
+    for (const taskId of ids) await app.sendTask('tasks.gated', { args: [closedGate().path], taskId, queue: 'doomed' });
+    await Promise.all(ids.map((id) => untilState(id, 'STARTED')));
+    await doomed.kill();
+    await Promise.all(ids.map((id) => untilState(id, 'LOST')));
+    for (const [id, label, notice] of [
+      ['lost-again', 'Run again', /1 task sent again/u],
+      ['lost-for-good', 'Revoke', /revoked/u],
+    ] as const) {
+      const [address, part] = PAGES.task(id);
+      await open(address);
+      const buttons = part.locator('button:not([aria-haspopup])');
+      await buttons.first().waitFor();
+      expect(await buttons.allTextContents()).toEqual(['Run again', 'Send a task', 'Revoke']);
+      await click(buttons.filter({ hasText: label }), label);
+      await operator.sees(notice, page.locator('.notice.good'));
+      await page.evaluate('document.querySelector(".notice button")?.click()');
+    }
+    expect([(await waiting('lost-again'))?.queue, await app.asyncResult('lost-for-good').state()]).toEqual([
+      'doomed',
+      'REVOKED',
+    ]);
+  });
+
   test('a queue shows the wait behind a task that is due tomorrow, and its purge warns of that task', async () => {
     const queue = 'notifications.customers.weekly';
     await app.sendTask('work', { args: ['tomorrow'], queue, countdown: DAY });
@@ -434,6 +487,8 @@ const DAY = 86_400;
     const oldest = async () =>
       (await app.control.listQueues({ timeout: 0 })).find(({ name }) => name === queue)?.oldest;
     await until('a wait', async () => ((await oldest())?.seconds ?? 0) > 0);
+    await open(`waiting?queue=${queue}`);
+    await operator.row('Waiting tasks', /tomorrow.*its time/su).waitFor();
     await open('queues');
     await operator.row('Queues', queue).waitFor();
     await operator.inspect();
