@@ -3,6 +3,7 @@
  * is derived from the one that the caller knows. If another program has changed it, the script returns the stored job
  * instead, and the change is derived again.
  */
+import { types } from 'node:util';
 import { IllegalStateError } from '../../../../errors.ts';
 import { OWNER_HEADER, readJobMessage } from '../../../../protocol/job-message.ts';
 import type { Outbox } from '../../../../redis/connection/outbox.ts';
@@ -119,7 +120,7 @@ export class JobTransitions {
   ): Promise<Registered | JobSnapshot> {
     const { isComplete, etaMs } = arrival;
     const packing = isComplete && !known.hasMessage ? packMessage(arrival.message) : null;
-    const message = packing instanceof Promise ? await packing : packing;
+    const message = types.isPromise(packing) ? await packing : packing;
     const meta = metaOf(this.#keys, id, known);
     const status = etaMs === null ? (readStatus(meta.status) ?? 'pending') : 'scheduled';
     const created = arrival.createdAt === undefined ? undefined : { created_at: meta.created_at ?? arrival.createdAt };
@@ -139,7 +140,7 @@ export class JobTransitions {
   async start(id: string, known: KnownJob, message: MessageRecord, runnerOf: () => Runner): Promise<JobStart> {
     for (let current = known, attempts = 1; ; attempts += 1) {
       const packing = current.hasMessage ? null : packMessage(message);
-      const packed = packing instanceof Promise ? await packing : packing;
+      const packed = types.isPromise(packing) ? await packing : packing;
       const { newer, older, problems } = metasOf(this.#keys, id, current);
       const startedAt = current.startedAt ?? nowIso();
       const running = withStatus(newer ?? older ?? {}, message, 'running', { started_at: startedAt });
