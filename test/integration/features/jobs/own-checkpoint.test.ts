@@ -153,10 +153,10 @@ describe('two writers in one run', () => {
   test.each<[string, Action[], string]>([
     ['progress and a save', [report(10), save(position)], 'checkpointOnProgress to false'],
     ['a pause point and progress', [pass(position), report(10)], 'checkpointOnProgress to false'],
-    ['progress and a list', [report(10), list], 'into a step'],
-    ['a save and a list', [save(position), list], 'into a step'],
-    ['a list and a save whose error is caught', [list, swallowed(save(position))], 'into a step'],
-    ['a cursor and a position that is loaded', [load, cursor, save(position)], 'into a step'],
+    ['progress and a list', [report(10), list], 'Use task.each'],
+    ['a save and a list', [save(position), list], 'Use task.each'],
+    ['a list and a save whose error is caught', [list, swallowed(save(position))], 'Use task.each'],
+    ['a cursor and a position that is loaded', [load, cursor, save(position)], 'Use task.each'],
   ])('fail the job without a retry: %s', async (_name, actions, cure) => {
     const options = { checkpointOnProgress: true, autoretryFor: [Error], defaultRetryDelay: 0 };
     await expect(play([actions], options)).rejects.toThrow(cure);
