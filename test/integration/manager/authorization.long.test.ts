@@ -55,6 +55,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   describeQueues: 'viewer',
   countApprovals: 'viewer',
   listWaitingTasks: 'viewer',
+  checkPurge: 'viewer',
   sampleQueue: 'viewer',
   listTaskRoutes: 'viewer',
   listLimits: 'viewer',
