@@ -96,7 +96,7 @@ test("celeriac and celeriac/testing load in jest's default CommonJS mode", async
      test('runs tasks', async () => {
        expect((await runTask(add, { kwargs: { first: 1 } })).result).toStrictEqual({ sum: 3 });
        expect((await runTask(skip)).outcome.kind).toBe('ignored');
-       await expect(add.run()).rejects.toThrow(TypeError);
+       await expect(add.run(1, 2, 3)).rejects.toThrow(TypeError);
      });`,
   );
   const jest = join(root, 'node_modules', 'jest', 'bin', 'jest.js');
