@@ -99,7 +99,8 @@ async function stopBeforeSlot(worker: Worker, task: string): Promise<Held> {
 async function stopBeforeJob(backend: Proxy, worker: Worker): Promise<Held> {
   ran.push('gated');
   const noted = backend.hold('command', (command) => isAboutJob(command) && command.includes('test@h'));
-  await client.sendTask('tasks.early_job');
+  // A sender that defines the job registers it, so that one command starts it.
+  await client.task('tasks.early_job', { job: true }, () => undefined).delay();
   const held = await noted;
   const stopTaking = jest.spyOn(Dispatcher.prototype, 'stop');
   void worker.stop();
