@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { ResultWriter, type ResultWriterOptions, type Write } from '../../../src/backend/redis/result-writer.ts';
+import { checkSize, ResultWriter, type ResultWriterOptions, type Write } from '../../../src/backend/redis/result-writer.ts';
 import { BackendError, BrokerConnectionError, RedisReplyError } from '../../../src/errors.ts';
 import { FakeRedis } from './fake-redis.ts';
 import { recordingLogger, type LogLine } from './recording-logger.ts';
@@ -83,10 +83,9 @@ describe('result write batching', () => {
     expect(redis.calls).toEqual([['a', 'b'], ['c'], ['d']]);
   });
 
-  test("a record above Redis' size limit is rejected without being sent", async () => {
+  test("a record above Redis' size limit is refused as it is encoded", () => {
     const value = { length: 512 * 1024 * 1024 + 1 } as Buffer;
-    await expect(writer().write({ ...write('a', 'SUCCESS'), value })).rejects.toThrow(/result of task a .*bytes/);
-    expect(redis.calls).toEqual([]);
+    expect(() => checkSize({ ...write('a', 'SUCCESS'), value })).toThrow(/result of task a .*bytes/);
   });
 });
 

@@ -45,8 +45,13 @@ describe('a cursor that is stored as another type', () => {
   });
 });
 
+class Page {
+  number = 1;
+}
+
 test.each<[unknown, string[]]>([
-  [{ after: [new URLSearchParams('a=1')] }, ['URLSearchParams']],
+  [{ after: [new Page()] }, ['Page']],
+  [{ after: [new URLSearchParams('a=1')] }, []],
   [['2026-01-02', 1n, new URL('https://example.com'), Buffer.from('a'), { id: null }], []],
 ])('the cursor %p causes the warnings %p', async (cursor, expected) => {
   const run = newJob();
