@@ -102,7 +102,7 @@ class FailedJournal {
     return own === other || own.startsWith(`${other}/`) || other.startsWith(`${own}/`);
   }
 
-  /** True if a replay returns the step's result, or throws its error again (run/outcomes/timeouts.ts, stand-ins.ts). */
+  /** True if a replay returns the step's result, or throws its error again (run/outcomes/timeouts.ts, run/outcomes/stand-ins.ts). */
   #isSettled(name: string): boolean {
     if (this.#fields.has(RESULT_PREFIX + name) || this.#steps.get(name)?.state === 'completed') return true;
     const note = this.#fields.get(NOTE_PREFIXES.failures + name) ?? this.#fields.get(NOTE_PREFIXES.calls + name);
