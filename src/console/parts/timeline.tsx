@@ -5,7 +5,8 @@ import { State, toneOf } from './basics.tsx';
 import { isOpen } from './task-actions.tsx';
 
 /** True if the task is still in a state that no event has reported, so that its time is only when it was noticed. */
-const isOpenSinceUnknown = (steps: readonly Step[]): boolean => steps.at(-1)?.is_derived === true && isOpen(steps.at(-1)?.state ?? '');
+const isOpenSinceUnknown = (steps: readonly Step[]): boolean =>
+  steps.at(-1)?.is_derived === true && isOpen(steps.at(-1)?.state ?? '');
 
 /** Returns the time of each step, and then the end of the last one, in Unix seconds. */
 function boundsOf(steps: readonly Step[]): number[] {
@@ -42,7 +43,10 @@ export function Timeline({ steps, shownError }: { steps: readonly Step[]; shownE
           (exception === shownError && at === steps.length - 1);
         return (
           <li>
-            <time dateTime={time}>{at === steps.length - 1 && isOpenSinceUnknown(steps) && 'by '}{absolute(time)}</time>
+            <time dateTime={time}>
+              {at === steps.length - 1 && isOpenSinceUnknown(steps) && 'by '}
+              {absolute(time)}
+            </time>
             <span>
               <State of={state === 'PENDING' && !is_derived ? 'sent' : state} />{' '}
               <span class="quiet">

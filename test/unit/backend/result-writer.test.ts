@@ -1,5 +1,10 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { checkSize, ResultWriter, type ResultWriterOptions, type Write } from '../../../src/backend/redis/result-writer.ts';
+import {
+  checkSize,
+  ResultWriter,
+  type ResultWriterOptions,
+  type Write,
+} from '../../../src/backend/redis/result-writer.ts';
 import { BackendError, BrokerConnectionError, RedisReplyError } from '../../../src/errors.ts';
 import { FakeRedis } from './fake-redis.ts';
 import { recordingLogger, type LogLine } from './recording-logger.ts';
