@@ -267,7 +267,12 @@ describe('without a manager, the upkeep', () => {
     const name = recordName({ id, task: 't.add', queue: 'celery', startedAtMs: Date.now() }, 1);
     await port.command('HSET', broker.runRecords('dead'), name, '');
     await port.command('ZADD', broker.runners, '+inf', 'dead');
-    if (fate === 'is still registered') await port.command('ZADD', broker.members, Date.now() / 1000 - 60, 'dead');
+    if (fate === 'is still registered') {
+      await port.command('ZADD', broker.members, Date.now() / 1000 - 60, 'dead');
+      // A lease that another run of Redis has renewed is unknown for the time of one lease.
+      const [, server = ''] = /^run_id:(\w+)/mu.exec(String(await port.command('INFO', 'server'))) ?? [];
+      await port.command('HSET', broker.member('dead'), 'server', server);
+    }
     const notified = new Map<string, string>();
     const reconciler = new Reconciler({
       ...reconcilePorts(app, store, backend),
