@@ -1,4 +1,4 @@
-/** What a job's sender registers (../../sent-jobs.ts) follows from the message alone, so a worker need not read it. */
+/** Derives a job's registration (../../sent-jobs.ts) from its message, so that a worker need not read it from Redis. */
 import { sentAtMs } from '../../../../broker/base/delivery-tag.ts';
 import type { Envelope } from '../../../../protocol/envelope.ts';
 import type { TaskBody, TaskHeaders } from '../../../../protocol/task-message.ts';

@@ -159,7 +159,7 @@ export const SET_RUN_FIELDS = defineChunkedScript({
   reply: reply.flag,
 });
 
-/** What a run writes together with its job's end. */
+/** The outcome of a run, written together with its job's end. */
 export interface RunOutcome {
   /** From this mark on, a cancel is too late, and a message with the job's id is a new call (../format/carrier.ts). */
   readonly mark: string;
