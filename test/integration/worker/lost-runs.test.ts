@@ -55,6 +55,8 @@ async function shop(settings: Record<string, unknown> = {}, hasUnique = false) {
   const [instance = ''] = (await redis.command('ZRANGE', keys.members, 0, -1)) as string[];
   const records = () => new RunRecords(redis, keys).all();
   const recorded = (count: number) => until(`${count} record(s)`, async () => (await records()).length === count);
+  /** A worker deletes a task's record after it has stored the result, so a caller can see the result first. */
+  const noRecordKeys = () => until('no key', async () => String(await redis.command('KEYS', 'celeriac:runn*')) === '');
   const running = (count: number) =>
     until('the runs', () => effects.filter((each) => each.startsWith('pay')).length === count);
   const startOther = async (queue = 'celery') => {
@@ -106,6 +108,7 @@ async function shop(settings: Record<string, unknown> = {}, hasUnique = false) {
     release,
     records,
     recorded,
+    noRecordKeys,
     running,
     startOther,
     cutOff,
@@ -135,7 +138,7 @@ test("ten leases after a worker's death, its tasks fail without a retry, and so 
   expect(await s.followUps()).toEqual(['no total', 'refund chained']);
   expect(s.effects.filter((each) => each === 'pay plain')).toHaveLength(1);
   expect(await s.client.deadLetters.get('kept')).toMatchObject({ taskName: 'pay-or-keep' });
-  expect(await s.redis.command('KEYS', 'celeriac:runn*')).toEqual([]);
+  await s.noRecordKeys();
   await s.client.history.rerun('chained');
   await until('the rerun to ship', () => s.effects.includes('ship chained'));
 });
@@ -181,7 +184,7 @@ test.each([{}, { taskIgnoreResult: true }])(
     const s = await shop(settings);
     await Promise.all(Array.from({ length: 50 }, () => s.client.sendTask('note', { args: ['pay nothing'] })));
     await s.running(50);
-    await until('no key', async () => String(await s.redis.command('KEYS', 'celeriac:runn*')) === '');
+    await s.noRecordKeys();
   },
 );
 
@@ -259,7 +262,8 @@ test('a worker that returns in time moves its records to its new id, and finishe
   expect(await s.redis.command('EXISTS', keys.runRecords(s.instance))).toBe(0);
   s.release();
   await until('the chain to go on', () => s.effects.includes('ship a'));
-  expect([await s.followUps(), await s.records()]).toEqual([['ship a'], []]);
+  expect(await s.followUps()).toEqual(['ship a']);
+  await s.noRecordKeys();
 });
 
 test('the grace starts anew whenever a worker that cannot rejoin tries to renew its lease', async () => {
