@@ -161,3 +161,27 @@ test('a resume keeps the serializer and the types of the arguments, and a proces
   await app.asyncResult(await manager.resumeJob(first.id)).get();
   expect(seen).toEqual([1, 2].map(() => [true, 2n ** 60n + 1n]));
 });
+
+test('a job with pickled arguments that JSON cannot hold is recorded, and resumed after a failure and a pause', async () => {
+  url = server.freshDb();
+  app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, acceptContent: ['pickle', 'json'] }));
+  const [lines, seen] = [[] as string[], [] as unknown[]];
+  app.configure({ logger: keepingLogger(lines) });
+  manager = autoClose(new JobManager(app));
+  app.task('tag', { job: true, bind: true }, async (task, tags: unknown, counts: unknown) => {
+    if (seen.push([tags, counts]) === 1) throw new Error('down');
+    if (seen.length === 3) return;
+    await manager.pauseJob(task.request.id);
+    await until('the pause', () => task.pausePoint().then(() => false));
+  });
+  autoClose(await startTestWorker(app));
+  const args = [new Set(['a']), new Map([[1, 2]])];
+  let { id } = await app.sendTask('tag', { args, serializer: 'pickle' });
+  for (const status of ['failed', 'paused']) {
+    await until(status, async () => (await manager.findJob(id))?.status === status);
+    id = await manager.resumeJob(id);
+  }
+  await app.asyncResult(id).get();
+  expect(seen).toEqual([args, args, args]);
+  expect(lines.filter((line) => /could not be recorded|may not be found/u.test(line))).toEqual([]);
+});
