@@ -168,8 +168,9 @@ function encodeObject(value: object, ancestors: object[]): void {
 function encodeRecord(record: Readonly<Record<string, unknown>>, ancestors: object[]): void {
   let count = 0;
   output.character('{');
-  for (const key of Object.keys(record)) {
-    const item = record[key];
+  // In this form of loop, V8 reads each property by its position instead of looking up its name.
+  for (const key in record) {
+    const item = Object.prototype.hasOwnProperty.call(record, key) ? record[key] : undefined;
     if (item !== undefined) encodeMember(count++, key, item, ancestors);
   }
   output.character('}');
