@@ -3,19 +3,17 @@
  * it.
  */
 import { randomUUID } from 'node:crypto';
-import type { Celeriac } from '../app/app.ts';
 import type { SendOptions } from '../client/send.ts';
 import type { Task } from '../client/task.ts';
 import { InputError, JobConflictError } from '../errors.ts';
 import { indexEntry } from '../features/jobs/store/access/job-index.ts';
 import { METADATA_HEADER } from '../protocol/job-message.ts';
 import { userOf, type JobMeta } from '../features/jobs/store/format/meta.ts';
-import { nowIso, type JobStore } from '../features/jobs/store/access/store.ts';
+import { nowIso } from '../features/jobs/store/access/store.ts';
 import { checkedOptions } from '../protocol/call-options.ts';
 import { parseIso8601 } from '../protocol/values/iso8601.ts';
-import { withSendMark, type JobSender } from './job-sender.ts';
+import { withSendMark } from './job-sender.ts';
 import { isJobId } from './job.ts';
-import type { JobReader } from './reader.ts';
 import { optionsOfTask, shownArguments } from '../features/jobs/store/resumes/send-again.ts';
 import { checkArguments, messageOf } from './sending.ts';
 import { withDefaults } from '../tasks/arguments/defaults.ts';
@@ -23,6 +21,7 @@ import { withInputAsKeywords } from '../tasks/input-keywords.ts';
 import { withPassedHeaders } from '../tasks/context/passed-headers.ts';
 import { definedOnly } from '../util/values/defined-only.ts';
 import type { WithPlainTimes } from '../util/values/temporal.ts';
+import type { ManagerPorts } from './ports.ts';
 
 /** Options of `JobManager.createJob()`: the send options, and the data by which jobs are listed. */
 export interface CreateJobOptions extends Omit<SendOptions, 'taskId'> {
@@ -36,18 +35,11 @@ export interface CreateJobOptions extends Omit<SendOptions, 'taskId'> {
   readonly jobId?: string;
 }
 
-export interface CreationPorts {
-  readonly app: Celeriac;
-  readonly store: JobStore;
-  readonly sender: JobSender;
-  readonly reader: JobReader;
-}
-
 /**
  * Stores a new job, sends its task and returns the job id. See `JobManager.createJob` for the errors that it throws.
  */
 export async function createJob(
-  { app, store, sender, reader }: CreationPorts,
+  { app, store, sender, reader }: ManagerPorts,
   task: string | Task,
   options: CreateJobOptions,
 ): Promise<string> {

@@ -2,20 +2,16 @@
  * Yields a job and then every change to it, until its work has ended. State changes arrive through the result backend's
  * pub/sub. Changes that are not published, such as a pause request or a dead worker, are detected by polling.
  */
-import type { Backend } from '../backend/backend.ts';
 import { Wakeup } from '../util/async/wakeup.ts';
-import { isOver, type Job } from './job.ts';
+import { isOver, isJobId, type Job } from './job.ts';
 import { jsonText } from '../util/values/json-text.ts';
+import type { ManagerPorts } from './ports.ts';
+import { JobNotFoundError } from '../errors.ts';
 
 const POLL_INTERVAL_MS = 2000;
 
-export interface EventPorts {
-  readonly backend: Backend;
-  readonly read: () => Promise<Job>;
-}
-
 export async function* jobEvents(
-  { backend, read }: EventPorts,
+  { backend, reader }: ManagerPorts,
   id: string,
   signal?: AbortSignal,
 ): AsyncGenerator<Job, void, undefined> {
@@ -38,7 +34,8 @@ export async function* jobEvents(
   try {
     let last: string | undefined;
     do {
-      const job = await read();
+      const job = isJobId(id) ? await reader.one(id) : null;
+      if (job === null) throw new JobNotFoundError(id);
       const text = jsonText(job);
       if (text !== last) {
         last = text;

@@ -9,7 +9,6 @@
 // oxlint-disable prefer-rest-params -- see canvas/call-checks.ts
 import { randomUUID } from 'node:crypto';
 import { checkNames, checkOptions } from '../canvas/call-checks.ts';
-import type { Backend } from '../backend/backend.ts';
 import type { Celeriac } from '../app/app.ts';
 import type { ApplyOptions, Task } from '../client/task.ts';
 import type { AnyKwargs } from '../tasks/options/typing.ts';
@@ -20,13 +19,12 @@ import { failureEraser } from '../features/history/forget-failure.ts';
 import { forgetJob } from '../features/jobs/store/lifecycle/forget.ts';
 import { FINAL_STATUSES } from '../features/jobs/store/format/status.ts';
 import { canvasWarnings } from '../features/jobs/store/resumes/succession.ts';
-import type { JobStore, StoredJob } from '../features/jobs/store/access/store.ts';
+import type { StoredJob } from '../features/jobs/store/access/store.ts';
 import { Reconciler } from '../features/jobs/upkeep/reconcile.ts';
 import { loadsAsText } from '../protocol/serializers/json.ts';
-import type { RedisPort } from '../redis/base/port.ts';
 import { JobArchive } from './archive.ts';
 import { createJob, type CreateJobOptions } from './creation.ts';
-import { reconcilePorts } from './reconcile-ports.ts';
+import { reconcilePorts, type ManagerPorts } from './ports.ts';
 import { jobEvents } from './events.ts';
 import { JobSender } from './job-sender.ts';
 import { isJobId, type Job } from './job.ts';
@@ -35,8 +33,8 @@ import { runJobLoops } from './loops.ts';
 import { outlastingOutage, unlessUnreachable } from './outages.ts';
 import { JobReader } from './reader.ts';
 import { Repair } from './repair.ts';
-import { conflict, Resumption, type Restarted } from './resumption.ts';
-import { Stopping } from './stopping.ts';
+import { conflict, restartJob, resumeJob, type Restarted } from './resumption.ts';
+import { cancelJob, pauseJob } from './stopping.ts';
 import { checkFilter } from '../util/values/filter.ts';
 import { refuseUnsent } from './unsent.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
@@ -88,16 +86,9 @@ export interface JobLogLine {
 const CLOSING_MS = 2000;
 const POLL_INTERVAL_MS = 10;
 
-interface Components {
-  readonly backend: Backend;
-  readonly store: JobStore;
-  readonly reader: JobReader;
+interface Components extends ManagerPorts {
   readonly list: JobList;
   readonly repair: Repair;
-  readonly sender: JobSender;
-  readonly resumption: Resumption;
-  readonly stopping: Stopping;
-  readonly archive: JobArchive;
 }
 
 /**
@@ -144,20 +135,8 @@ export class JobManager {
       checkOptions(arguments, 1);
       // The caller needs the id to find out whether a call that gave up has created the job.
       const { jobId = randomUUID(), ...taken } = snapshot(options);
-      return this.#change(`create job ${jobId}`, async () => {
-        const { store, sender, reader } = await this.#open();
-        return createJob({ app: this.app, store, sender, reader }, task, { ...taken, jobId });
-      });
+      return this.#change(`create job ${jobId}`, (ports) => createJob(ports, task, { ...taken, jobId }));
     });
-  }
-
-  /**
-   * Sends a job's message if the process that created the job crashed before sending it. Called when a request is
-   * retried. Does nothing if the job was already sent or has only just been created.
-   * @internal
-   */
-  async ensureSent(id: string): Promise<void> {
-    await (await this.#open()).sender.ensureSent(id);
   }
 
   /** Returns the job with this id. @throws JobNotFoundError if it does not exist. */
@@ -180,7 +159,7 @@ export class JobManager {
    * @throws JobConflictError if the job has finished.
    */
   async pauseJob(id: string): Promise<Job> {
-    return this.#act('pause', id, async () => (await this.#open()).stopping.pause(id));
+    return this.#act('pause', id, (ports) => pauseJob(ports, id));
   }
 
   /**
@@ -197,9 +176,9 @@ export class JobManager {
     const repeat: unknown = options?.repeat ?? [];
     if (!Array.isArray(repeat) || !repeat.every((name) => typeof name === 'string'))
       throw new InputError('repeat must be a list of the names of steps');
-    return this.#act('resume', id, async () => {
-      const newId = await (await this.#open()).resumption.resume(id, repeat);
-      await this.#warnOfCanvas(id, newId);
+    return this.#act('resume', id, async (ports) => {
+      const newId = await resumeJob(ports, id, repeat);
+      await warnOfCanvas(ports, id, newId);
       return newId;
     });
   }
@@ -221,22 +200,11 @@ export class JobManager {
 
   /** Like `restartJob`, for a caller that says whether a job was started. @internal */
   restartAndReport(id: string): Promise<Restarted> {
-    return this.#act('restart', id, async () => {
-      const restarted = await (await this.#open()).resumption.restart(id);
-      await this.#warnOfCanvas(id, restarted.id);
+    return this.#act('restart', id, async (ports) => {
+      const restarted = await restartJob(ports, id);
+      await warnOfCanvas(ports, id, restarted.id);
       return restarted;
     });
-  }
-
-  async #warnOfCanvas(id: string, newId: string): Promise<void> {
-    const { store } = await this.#open();
-    // The new job is sent, so a failure to read the warnings must not fail the call.
-    for (const warning of await canvasWarnings(store, id, newId).catch(() => [])) this.app.logger.warn(warning);
-  }
-
-  /** Makes the checks of `resumeJob` or `restartJob`, and changes nothing. @internal */
-  check(verb: 'resume' | 'restart', job: Job): Promise<void> {
-    return this.#read(`job ${job.jobId}`, ({ resumption }) => resumption.check(verb, job));
   }
 
   /**
@@ -247,7 +215,7 @@ export class JobManager {
    * @throws JobNotFoundError if the job does not exist.
    */
   async cancelJob(id: string): Promise<Job> {
-    return this.#act('cancel', id, async () => (await this.#open()).stopping.cancel(id));
+    return this.#act('cancel', id, (ports) => cancelJob(ports, id));
   }
 
   /**
@@ -261,10 +229,9 @@ export class JobManager {
    */
   async sendToJob(id: string, name: string, value?: unknown): Promise<SentValue> {
     if (!isJobId(id)) throw new JobNotFoundError(id);
-    return this.#change(`send a value to job ${id}`, async () => {
-      const { store, backend } = await this.#open();
-      return sendValue({ store, backend, messages: suspendedMessagesOf(this.app) }, id, name, value);
-    }).catch((error: unknown) => refuseUnsent(this, id, 'send', error));
+    return this.#change(`send a value to job ${id}`, ({ store, backend }) =>
+      sendValue({ store, backend, messages: suspendedMessagesOf(this.app) }, id, name, value),
+    ).catch((error: unknown) => refuseUnsent(this, id, 'send', error));
   }
 
   /**
@@ -274,12 +241,11 @@ export class JobManager {
    * @throws JobConflictError if the job has not finished.
    */
   async forgetJob(id: string): Promise<void> {
-    return this.#change(`forget job ${id}`, () => this.#forget(id));
+    return this.#change(`forget job ${id}`, (ports) => this.#forget(ports, id));
   }
 
-  async #forget(id: string): Promise<void> {
-    const { store, backend } = await this.#open();
-    const job = await this.#getInChange(id);
+  async #forget({ store, backend, getJob }: ManagerPorts, id: string): Promise<void> {
+    const job = await getJob(id);
     if (!FINAL_STATUSES.has(job.status)) throw conflict(job, 'forgotten: cancel it first');
     let stored = await store.readOne(id);
     // The worker stores the task's result first and then marks the job as finished in the job's own keys. Wait for that
@@ -321,7 +287,7 @@ export class JobManager {
    */
   async getJobCheckpoint(id: string): Promise<JobCheckpoint> {
     const { status } = await this.getJob(id);
-    const { store } = await this.#open();
+    const { store } = await this.parts();
     const key = store.keys.checkpoint(id);
     const text = (await this.#read(key, () => store.redis.command('GET', key))) as string | null;
     if (text === null) return { savedAt: null, data: null };
@@ -338,13 +304,7 @@ export class JobManager {
    * @throws JobNotFoundError if the job does not exist.
    */
   async *events(id: string, options: { readonly signal?: AbortSignal } = {}): AsyncGenerator<Job, void, undefined> {
-    const { backend, reader } = await this.#open();
-    const read = async (): Promise<Job> => {
-      const job = isJobId(id) ? await reader.one(id) : null;
-      if (job === null) throw new JobNotFoundError(id);
-      return job;
-    };
-    yield* jobEvents({ backend, read }, id, options.signal);
+    yield* jobEvents(await this.parts(), id, options.signal);
   }
 
   /** Returns the number of jobs per status, according to the job index. */
@@ -364,18 +324,22 @@ export class JobManager {
   async start(): Promise<void> {
     // Only the names of the keys may need a connection. The maintenance itself outlasts outages.
     if (jobsRedis(await this.app.backend()).clusterPrefix === null) await this.#read('the jobs', async () => undefined);
-    (await this.#open()).repair.start();
+    const { app, store, backend, repair } = await this.parts();
+    repair.start((signal) => runJobLoops(reconcilePorts(app, store, backend), repair, signal));
   }
 
   /** Returns the exporter and importer used by `celeriac jobs export` and `celeriac jobs import`. @internal */
   async archive(): Promise<JobArchive> {
-    return (await this.#open()).archive;
+    return new JobArchive(await this.parts());
   }
 
-  /** Returns the job store, broker connection and result backend, for use by the HTTP API. @internal */
-  async parts(): Promise<{ readonly store: JobStore; readonly broker: RedisPort; readonly backend: Backend }> {
-    const { store, backend } = await this.#open();
-    return { store, backend, broker: this.app.broker };
+  /** Opens the job store and what depends on it, once. The HTTP API and the commands use them too. @internal */
+  parts(): Promise<Components> {
+    this.#components ??= this.#open().catch((error: unknown) => {
+      this.#components = undefined;
+      throw error;
+    });
+    return this.#components;
   }
 
   /** Calls `close()` at the end of an `await using`. */
@@ -392,54 +356,34 @@ export class JobManager {
   }
 
   #read<Result>(what: string, read: (components: Components) => Promise<Result>): Promise<Result> {
-    return unlessUnreachable(this, 'read', `cannot read ${what}`, () => this.#open().then(read));
+    return unlessUnreachable(this, 'read', `cannot read ${what}`, () => this.parts().then(read));
   }
 
-  #change<Result>(what: string, change: () => Promise<Result>): Promise<Result> {
-    return unlessUnreachable(this, 'change', `cannot ${what}`, change);
+  #change<Result>(what: string, change: (ports: ManagerPorts) => Promise<Result>): Promise<Result> {
+    return unlessUnreachable(this, 'change', `cannot ${what}`, () => this.parts().then(change));
   }
 
-  #act<Result>(verb: string, id: string, change: () => Promise<Result>): Promise<Result> {
+  #act<Result>(verb: string, id: string, change: (ports: ManagerPorts) => Promise<Result>): Promise<Result> {
     return this.#change(`${verb} job ${id}`, change).catch((error: unknown) => refuseUnsent(this, id, verb, error));
   }
 
-  #getInChange(id: string): Promise<Job> {
-    return outlastingOutage(() => this.getJob(id));
-  }
-
-  #open(): Promise<Components> {
-    this.#components ??= this.#openNow().catch((error: unknown) => {
-      this.#components = undefined;
-      throw error;
-    });
-    return this.#components;
-  }
-
-  async #openNow(): Promise<Components> {
+  async #open(): Promise<Components> {
     const { app } = this;
     const backend = await app.backend();
     const store = await requireJobStore(app);
-    const shared = reconcilePorts(app, store, backend);
-    const reconciler = new Reconciler(shared);
+    const reconciler = new Reconciler(reconcilePorts(app, store, backend));
     const reader = new JobReader({ store, backend, members: reconciler.members });
-    const sender = new JobSender(app, store);
-    const repair: Repair = new Repair({
-      loops: (signal) => runJobLoops(shared, repair, signal),
-      store,
-      reader,
-      reconciler,
-      backend,
-      logger: app.logger,
-      ensureSent: (id) => sender.ensureSent(id),
-      finishResume: (id) => resumption.finish(id),
-    });
-    const list = new JobList({ store, reader, repair });
-    const find = (id: string): Promise<Job | null> => outlastingOutage(() => this.findJob(id));
-    const resumption = new Resumption({ app, store, backend, reader, sender, find });
-    const stopping = new Stopping({ app, store, reader, reconciler, getJob: (id) => this.#getInChange(id) });
-    const archive = new JobArchive({ store, backend, reader, repair });
-    return { backend, store, reader, list, repair, sender, resumption, stopping, archive };
+    const findJob = (id: string): Promise<Job | null> => outlastingOutage(() => this.findJob(id));
+    const getJob = (id: string): Promise<Job> => outlastingOutage(() => this.getJob(id));
+    const ports = { app, store, backend, reader, sender: new JobSender(app, store), reconciler, findJob, getJob };
+    const repair = new Repair(ports);
+    return { ...ports, repair, list: new JobList(ports, repair) };
   }
+}
+
+async function warnOfCanvas({ app, store }: ManagerPorts, id: string, newId: string): Promise<void> {
+  // The new job is sent, so a failure to read the warnings must not fail the call.
+  for (const warning of await canvasWarnings(store, id, newId).catch(() => [])) app.logger.warn(warning);
 }
 
 function isClosing({ record }: StoredJob): boolean {

@@ -2,17 +2,12 @@
  * Background maintenance of a running manager. It periodically checks unfinished jobs, and scans all stored jobs to
  * keep the job index up to date.
  */
-import type { Logger } from '../log.ts';
 import { sleep } from '../util/async/sleep.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
 import { CommandBudget, PACES } from './command-budget.ts';
-import { IndexWalk, type IndexWalkPorts } from './index-walk.ts';
-import { UnfinishedJobs, type UnfinishedPorts } from './unfinished.ts';
-
-export interface RepairPorts extends IndexWalkPorts, UnfinishedPorts {
-  /** Runs the background loops (loops.ts) until the signal is aborted. Never rejects. */
-  readonly loops: (signal: AbortSignal) => Promise<unknown>;
-}
+import { discoverJobs, pruneJobs } from './index-walk.ts';
+import { UnfinishedJobs } from './unfinished.ts';
+import type { ManagerPorts } from './ports.ts';
 
 /** The further pause before the next check if no job is unfinished. */
 const IDLE_PAUSE_MS = 1000;
@@ -24,9 +19,7 @@ const FAILED_SCAN_COMMANDS = 12;
 
 export class Repair {
   readonly #unfinished: UnfinishedJobs;
-  readonly #index: IndexWalk;
-  readonly #logger: Logger;
-  readonly #loops: RepairPorts['loops'];
+  readonly #ports: ManagerPorts;
   readonly #scanBudget = new CommandBudget();
   readonly #pruningBudget = new CommandBudget();
   /** The kinds of work whose last attempt has failed. */
@@ -36,17 +29,16 @@ export class Repair {
   #stopping: AbortController | undefined;
   #running: Promise<unknown> | undefined;
 
-  constructor(ports: RepairPorts) {
+  constructor(ports: ManagerPorts) {
     this.#unfinished = new UnfinishedJobs(ports);
-    this.#index = new IndexWalk(ports);
-    this.#logger = ports.logger;
-    this.#loops = ports.loops;
+    this.#ports = ports;
   }
 
-  start(): void {
+  /** @param loops - runs the background loops (loops.ts) until the signal is aborted, and never rejects */
+  start(loops: (signal: AbortSignal) => Promise<unknown>): void {
     if (this.#stopping !== undefined) return;
     this.#stopping = new AbortController();
-    this.#running = this.#loops(this.#stopping.signal);
+    this.#running = loops(this.#stopping.signal);
   }
 
   async checkUnfinished(signal: AbortSignal): Promise<void> {
@@ -58,7 +50,7 @@ export class Repair {
   async maintainIndex(signal: AbortSignal): Promise<void> {
     await this.#scanIfDue(signal);
     if (this.#pruningBudget.allows(PACES.jobPruning))
-      await this.#charge(this.#pruningBudget, this.#index.prune(signal));
+      await this.#charge(this.#pruningBudget, pruneJobs(this.#ports, signal));
   }
 
   /**
@@ -75,12 +67,6 @@ export class Repair {
     return this.#unfinished.check();
   }
 
-  /** Scans all job keys. Adds jobs that are missing from the index and removes the entries of expired jobs. */
-  async walk(): Promise<void> {
-    await this.#index.discover();
-    await this.#index.prune();
-  }
-
   /** Makes the running maintenance scan for unlisted jobs as soon as its budget allows. Never rejects. */
   async requestScan(): Promise<void> {
     if (this.#stopping === undefined) return;
@@ -92,7 +78,7 @@ export class Repair {
     const pace = this.#isScanRequested ? PACES.requestedJobScan : PACES.jobScan;
     if (this.#isScanning || !this.#scanBudget.allows(pace)) return;
     [this.#isScanning, this.#isScanRequested] = [true, false];
-    await this.#charge(this.#scanBudget, this.#index.discover(signal));
+    await this.#charge(this.#scanBudget, discoverJobs(this.#ports, signal));
     this.#isScanning = false;
   }
 
@@ -110,7 +96,7 @@ export class Repair {
   /** Logs the first error of a series. After `stop` it logs nothing, because closing the connection fails the work. */
   logFailure(error: unknown, work: object = this.#unfinished): void {
     if (!this.#failing.has(work) && this.#stopping !== undefined)
-      this.#logger.warn('maintenance of the job index failed', { error });
+      this.#ports.app.logger.warn('maintenance of the job index failed', { error });
     this.#failing.add(work);
   }
 }

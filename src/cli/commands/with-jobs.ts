@@ -15,8 +15,8 @@ export async function withJobs<T>(command: Command, use: (manager: JobManager) =
   if (file !== null) await app.loadTasks();
   const manager = new JobManager(app);
   try {
-    const { broker, store } = await manager.parts();
-    await Promise.all([broker.connect(), store.redis.connect()]);
+    const { store } = await manager.parts();
+    await Promise.all([app.broker.connect(), store.redis.connect()]);
     return await use(manager);
   } catch (error) {
     if (error instanceof InputError) throw new CommandError(EX_USAGE, `Error: ${error.message}`, { cause: error });

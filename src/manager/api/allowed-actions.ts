@@ -2,7 +2,6 @@
  * Says which actions a job or task allows, so that a client offers only those. Where an action can be refused, its own checks
  * decide.
  */
-import type { Celeriac } from '../../app/app.ts';
 import { ConfigError, DecodeError, ForbiddenError, InputError, JobConflictError } from '../../errors.ts';
 import { OPEN_STATES, type HistoryState } from '../../features/history/record.ts';
 import { FINAL_STATUSES } from '../../features/jobs/store/format/status.ts';
@@ -15,15 +14,10 @@ import { withTimeout } from '../../util/async/with-timeout.ts';
 import { withoutCommands } from '../../util/values/command-advice.ts';
 import type { Job } from '../job.ts';
 import type { JobManager } from '../manager.ts';
-import { isActive } from '../resumption.ts';
+import { isActive, checkAction } from '../resumption.ts';
 import type { JobDocument, WhereaboutsDocument } from './documents.ts';
 import type { Source } from './to-document.ts';
-
-interface Caller {
-  readonly app: Celeriac;
-  readonly manager: JobManager;
-  readonly maySend: (taskName: string) => void;
-}
+import type { Call } from './operations/operation.ts';
 
 interface Task {
   readonly id: string;
@@ -59,15 +53,16 @@ function refusalOf(check: Promise<unknown>): Promise<string | undefined> {
  * Restarting a job, or resuming a failed one, runs its task anew, so `celeriac_manager_tasks` must still allow the task.
  * Resuming a paused job only continues a run that was already allowed.
  */
-export function checkTaskOf({ maySend }: Caller, { status, taskName }: Job, verb: 'resume' | 'restart'): void {
+export function checkTaskOf({ maySend }: Call, { status, taskName }: Job, verb: 'resume' | 'restart'): void {
   if (taskName !== null && (verb === 'restart' || status === 'failed')) maySend(taskName);
 }
 
 /** Leaves out what would change nothing, or only the job that continues this one. */
-export async function withJobActions(caller: Caller, job: Job): Promise<Source<typeof JobDocument>> {
+export async function withJobActions(caller: Call, job: Job): Promise<Source<typeof JobDocument>> {
   const { status, isPauseRequested, isPauseFinal } = job;
+  const ports = await caller.manager.parts();
   const check = (verb: 'resume' | 'restart') =>
-    refusalOf(caller.manager.check(verb, job).then(() => checkTaskOf(caller, job, verb)));
+    refusalOf(checkAction(ports, verb, job).then(() => checkTaskOf(caller, job, verb)));
   const hasStopped = !isActive(job) && !isPauseRequested;
   const [resume, restart] = hasStopped ? await Promise.all([check('resume'), check('restart')]) : [];
   const allowed = {
@@ -82,7 +77,7 @@ export async function withJobActions(caller: Caller, job: Job): Promise<Source<t
 }
 
 /** Returns the actions that follow from the state of each task. A job that has stopped has only the actions of jobs. */
-export function offersOf({ app, maySend }: Caller, tasks: readonly Task[]): Promise<Offer[]> {
+export function offersOf({ app, maySend }: Call, tasks: readonly Task[]): Promise<Offer[]> {
   const checkRerun = app.history.rerunChecker(maySend);
   return Promise.all(
     tasks.map(async ({ id, state, isJob }): Promise<Offer> => {
@@ -102,7 +97,7 @@ export function offersOf({ app, maySend }: Caller, tasks: readonly Task[]): Prom
 
 /** Adds the actions of a task that has been located, and those of the task that holds it up. */
 export async function withTaskActions(
-  caller: Caller,
+  caller: Call,
   ports: OperationsPorts,
   why: Whereabouts,
 ): Promise<Source<typeof WhereaboutsDocument>> {

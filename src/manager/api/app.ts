@@ -11,15 +11,14 @@ import { startRecording } from '../recording.ts';
 import { ConfigError, UnauthenticatedError } from '../../errors.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
-import { Audit } from './audit.ts';
 import { Authenticator } from './auth.ts';
-import { setPrincipal, type ApiContext } from './context.ts';
+import type { ApiContext } from './context.ts';
 import { EventSenders } from './event-senders.ts';
 import { describeAudience } from './exit.ts';
-import { createRateLimiters } from './limits.ts';
+import { byAddress, byUser, rateLimiter } from './limits.ts';
 import { isLocalRequest } from './loopback.ts';
 import { Health } from './health.ts';
-import { ApiMetrics } from './metrics.ts';
+import { addGauges, measureRequests } from './metrics.ts';
 import { coalesce } from './coalesced-inspect.ts';
 import { openApiDocument } from './openapi.ts';
 import { consoleRoutes } from './operations/console-page.ts';
@@ -33,6 +32,7 @@ import { JobStreams } from './stream.ts';
 import { System } from './system.ts';
 import { isUpgrade } from './upgrade.ts';
 import { JobSockets, withSubProtocol } from './websocket.ts';
+import { Registry } from 'prom-client';
 
 export interface Api {
   readonly app: express.Express;
@@ -66,26 +66,26 @@ export async function createApi(
   { examine = async () => [], enableEvents = false }: ApiOptions = {},
 ): Promise<Api> {
   servingManagers.add(manager);
-  const { config, logger } = manager.app;
+  const { config, logger, broker } = manager.app;
   const authenticator = new Authenticator(config, logger);
   authenticator.logAudienceWarning();
-  const { broker } = manager.app;
   // Job data is kept in the result backend's Redis.
   const hasJobs = (await manager.app.backend()).redis !== null;
-  const redis = hasJobs ? (await manager.parts()).store.redis : broker;
+  const store = hasJobs ? (await manager.parts()).store : null;
+  const redis = store?.redis ?? broker;
   const system = new System(manager.app, broker);
   const senders = new EventSenders(manager.app, enableEvents);
   const isPending = async (id: string): Promise<boolean> => (await manager.findJob(id))?.status === 'pending';
-  const jobs = hasJobs ? { store: (await manager.parts()).store, isPending } : null;
+  const jobs = store && { store, isPending };
   const conditions = new Health(manager.app, system, () => workersWithoutEvents(manager.app, senders), jobs);
   const context: ApiContext = {
     manager,
     hasJobs,
-    audit: new Audit(redis, config, logger),
+    auditRedis: redis,
     system,
     eventSenders: senders,
     health: conditions,
-    metrics: new ApiMetrics(manager, hasJobs, system, conditions),
+    metrics: new Registry(),
     redisHealth: new RedisHealth([redis, broker]),
     sockets: new JobSockets(manager),
     streams: new JobStreams(manager),
@@ -95,7 +95,8 @@ export async function createApi(
   app.disable('x-powered-by');
   app.set('query parser', 'simple');
   trustProxies(app, config.celeriacManagerTrustedProxies);
-  app.use(measure(context.metrics), closeOnUnreadBody);
+  app.use(measureRequests(context.metrics), closeOnUnreadBody);
+  addGauges(context);
   app.use(
     helmet({
       contentSecurityPolicy: { directives: { 'upgrade-insecure-requests': null, 'img-src': ["'self'", 'data:'] } },
@@ -112,7 +113,10 @@ export async function createApi(
   });
   if (config.celeriacManagerCorsOrigins.length > 0) app.use(allowOrigins(config.celeriacManagerCorsOrigins));
   if (authenticator.isOpen) app.use(loopbackOnly);
-  const { perCaller, pageViews, failedLogins } = createRateLimiters(config.celeriacManagerRateLimit);
+  const perCaller = rateLimiter(config.celeriacManagerRateLimit, byUser);
+  // These count apart, because failed logins must not use up the quota of a probe.
+  const pageViews = rateLimiter(config.celeriacManagerRateLimit, byAddress);
+  const failedLogins = rateLimiter(config.celeriacManagerRateLimit, byAddress);
   const document = openApiDocument();
   const publicRouter = Router();
   const health = operationRoutes(context, PUBLIC_OPERATIONS);
@@ -142,7 +146,6 @@ export async function createApi(
     try {
       const headers = isUpgrade(request) ? withSubProtocol(request.headers) : request.headers;
       const principal = await authenticator.authenticate(headers);
-      setPrincipal(request, principal);
       // Until a job is read, the answer to a change can only quote the caller's own input.
       const owner = request.method === 'POST' ? principal.user : null;
       describeAudience(request, { principal, owner, secretNames: config.celeriacSecretNames });
@@ -164,7 +167,7 @@ export async function createApi(
   app.use((_request: Request, response: Response) =>
     sendProblem(response, problem(404, 'there is nothing at this path')),
   );
-  app.use(problemHandler({ logger, conflictsAs400: config.celeriacManagerLegacyConflicts }));
+  app.use(problemHandler(logger, config.celeriacManagerLegacyConflicts));
   return { app, ...createLifecycle(context) };
 }
 
@@ -204,20 +207,6 @@ function trustProxies(app: express.Express, proxies: readonly string[]): void {
     const reason = errorMessage(cause);
     throw new ConfigError(`celeriac_manager_trusted_proxies: ${reason}`, { cause });
   }
-}
-
-function measure(metrics: ApiMetrics) {
-  return (request: Request, response: Response, next: NextFunction): void => {
-    const startedAt = performance.now();
-    response.on('finish', () => {
-      const route = request.route as { path?: unknown } | undefined;
-      // Label the metric with the route pattern (`/jobs/:id`), or `none` if no route matched. With the actual path,
-      // clients could create any number of Prometheus time series.
-      const name = typeof route?.path === 'string' ? route.path : 'none';
-      metrics.observe(request.method, name, response.statusCode, (performance.now() - startedAt) / 1000);
-    });
-    next();
-  };
 }
 
 /**

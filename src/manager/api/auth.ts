@@ -3,7 +3,7 @@
  * as digests in constant time. A token's algorithm must match the type of the verification key, so that a public key is
  * never used as an HMAC secret.
  */
-import { createHash, timingSafeEqual } from 'node:crypto';
+import { timingSafeEqual, hash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { createRemoteJWKSet, errors, jwtVerify, type JWTPayload, type JWTVerifyGetKey } from 'jose';
 import type { Config } from '../../config/config.ts';
@@ -15,6 +15,7 @@ import { maskUrl } from '../../util/values/masked-url.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { Principal, Role } from './principal.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
+import { httpError } from './problem.ts';
 
 const SECRET_ALGORITHMS = ['HS256', 'HS384', 'HS512'];
 const PUBLIC_ALGORITHMS = [
@@ -51,11 +52,12 @@ interface ApiKey {
 }
 
 export class Authenticator {
+  /** True if open access is enabled, meaning that requests without credentials are accepted. */
+  readonly isOpen: boolean;
   readonly #keys: readonly ApiKey[];
   readonly #config: Config;
   readonly #secret: Uint8Array | null;
   readonly #keySet: JWTVerifyGetKey | null;
-  readonly #isOpen: boolean;
   readonly #logger: Logger;
 
   /** @throws ConfigError if no authentication method is configured, or if a configured key is invalid. */
@@ -72,18 +74,13 @@ export class Authenticator {
     this.#secret = secret === null ? null : new TextEncoder().encode(secret);
     const url = config.celeriacManagerJwksUrl;
     this.#keySet = url === null ? null : remoteKeySet(urlOf(url), logger);
-    this.#isOpen = config.celeriacManagerOpenAccess;
-    if (this.#keys.length === 0 && this.#secret === null && this.#keySet === null && !this.#isOpen) {
+    this.isOpen = config.celeriacManagerOpenAccess;
+    if (this.#keys.length === 0 && this.#secret === null && this.#keySet === null && !this.isOpen) {
       throw new ConfigError(
         'the job manager has no authentication configured: set celeriac_manager_api_keys, celeriac_manager_jwt_secret or ' +
           'celeriac_manager_jwks_url; for local development, set celeriac_manager_open_access (manager --open-access)',
       );
     }
-  }
-
-  /** True if open access is enabled, meaning that requests without credentials are accepted. */
-  get isOpen(): boolean {
-    return this.#isOpen;
   }
 
   /**
@@ -104,7 +101,7 @@ export class Authenticator {
   async authenticate(headers: IncomingHttpHeaders): Promise<Principal> {
     const credentials = credentialsIn(headers);
     if (credentials === null) {
-      if (this.#isOpen) return { user: 'development', role: 'admin', via: 'open' };
+      if (this.isOpen) return { user: 'development', role: 'admin', via: 'open' };
       throw new UnauthenticatedError('an API key or a token is needed');
     }
     const digest = digestOf(credentials);
@@ -133,9 +130,7 @@ export class Authenticator {
       }));
     } catch (cause) {
       if (!isJwksUnavailable(cause)) throw invalidToken((cause as Error).message, cause);
-      throw Object.assign(new Error('the keys for verifying tokens (JWKS) cannot be fetched right now', { cause }), {
-        status: 503,
-      });
+      throw httpError(503, 'the keys for verifying tokens (JWKS) cannot be fetched right now', { cause });
     }
     // A token with an `aud` claim may be accepted only by a service that the claim names (RFC 7519, 4.1.3). If no
     // audience is configured, the manager cannot tell whether it is meant, so it rejects the token.
@@ -158,12 +153,8 @@ export class Authenticator {
     const { celeriacManagerJwtRoleClaim: adminClaim, celeriacManagerJwtViewerClaim: viewerClaim } = this.#config;
     const claimHasRole = (claim: string | null, name: Role): boolean =>
       claim !== null && [payload[claim]].flat().includes(name);
-    const role: Role = claimHasRole(adminClaim, 'admin')
-      ? 'admin'
-      : claimHasRole(viewerClaim, 'viewer')
-        ? 'viewer'
-        : 'user';
-    return { user, role, via: 'jwt' };
+    if (claimHasRole(adminClaim, 'admin')) return { user, role: 'admin', via: 'jwt' };
+    return { user, role: claimHasRole(viewerClaim, 'viewer') ? 'viewer' : 'user', via: 'jwt' };
   }
 }
 
@@ -253,5 +244,5 @@ function urlOf(text: string): URL {
 }
 
 function digestOf(text: string): Buffer {
-  return createHash('sha256').update(text).digest();
+  return hash('sha256', text, 'buffer');
 }

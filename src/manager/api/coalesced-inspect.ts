@@ -1,8 +1,4 @@
-/**
- * Helpers for remote control requests that are broadcast to all workers. Each broadcast causes work on every worker, so
- * concurrent callers share one broadcast. Waiting for the replies has a timeout.
- */
-import { setTimeout } from '../../util/async/timers.ts';
+/** Lets concurrent callers share one remote control request, because each broadcast causes work on every worker. */
 
 const CACHE_MS = 2000;
 
@@ -24,16 +20,4 @@ export function coalesce<T>(load: () => Promise<T>): () => Promise<T> {
     }
     return cached;
   };
-}
-
-export async function rejectAfter<T>(ms: number, promise: Promise<T>): Promise<T> {
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`no reply within ${ms} ms`)), ms);
-  });
-  try {
-    return await Promise.race([promise, timeout]);
-  } finally {
-    clearTimeout(timer);
-  }
 }

@@ -2,15 +2,16 @@
 import type { Request } from 'express';
 import type { Condition } from '../../operations/health/condition.ts';
 import type { JobManager } from '../manager.ts';
-import type { Audit } from './audit.ts';
 import type { EventSenders } from './event-senders.ts';
 import type { Health } from './health.ts';
-import type { ApiMetrics } from './metrics.ts';
 import type { Principal } from './principal.ts';
 import type { RedisHealth } from './redis-health.ts';
 import type { JobStreams } from './stream.ts';
 import type { System } from './system.ts';
 import type { JobSockets } from './websocket.ts';
+import type { RedisPort } from '../../redis/base/port.ts';
+import { audienceOf } from './exit.ts';
+import type { Registry } from 'prom-client';
 
 /** A finding of `celeriac doctor`. Only those that the console can act on have a kind, subject and summary. */
 export type Finding = Pick<Condition, 'cost' | 'text'> &
@@ -22,11 +23,11 @@ export interface ApiContext {
    * False if the result backend is not Redis. The `/jobs` routes are then unavailable, but the other routes still work.
    */
   readonly hasJobs: boolean;
-  readonly audit: Audit;
+  readonly auditRedis: RedisPort;
   readonly system: System;
   readonly eventSenders: EventSenders;
   readonly health: Health;
-  readonly metrics: ApiMetrics;
+  readonly metrics: Registry;
   readonly redisHealth: RedisHealth;
   readonly sockets: JobSockets;
   readonly streams: JobStreams;
@@ -34,20 +35,10 @@ export interface ApiContext {
   readonly examine: () => Promise<readonly Finding[]>;
 }
 
-const principals = new WeakMap<Request, Principal>();
-
-export function setPrincipal(request: Request, principal: Principal): void {
-  principals.set(request, principal);
-}
-
 export function principalOf(request: Request): Principal {
-  const principal = principals.get(request);
-  if (principal === undefined) throw new Error('a route was reached without authentication');
+  const { principal } = audienceOf(request);
+  if (principal === null) throw new Error('a route was reached without authentication');
   return principal;
-}
-
-export function maybePrincipal(request: Request): Principal | null {
-  return principals.get(request) ?? null;
 }
 
 /** Returns the `id` path parameter, or an empty string if the route has none. */

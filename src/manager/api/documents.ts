@@ -203,8 +203,10 @@ export const ProblemDocument = z
     title: z.string(),
     status: z.int(),
     detail: z.string().optional(),
+    // The celeriac error code, as listed in docs/reference/errors.md.
     code: z.string().optional(),
     errors: z.array(z.object({ path: z.string(), message: z.string() })).optional(),
+    // The job's current status, if that status does not allow the requested action.
     job_status: z.string().optional(),
     blocked_by: z
       .string()

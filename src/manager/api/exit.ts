@@ -32,14 +32,16 @@ const IDENTIFIER = /^(?!.*(?::\/\/|\.eyJ))[\w.:@/*-]+$/u;
 
 const audiences = new WeakMap<Request, Audience>();
 
+export const audienceOf = (request: Request): Audience => audiences.get(request) ?? ANONYMOUS;
+
 /** Adds to what is known about the receiver of a request's response. Until then, it counts as anonymous. */
 export function describeAudience(request: Request, known: Partial<Audience>): void {
-  audiences.set(request, { ...(audiences.get(request) ?? ANONYMOUS), ...known });
+  audiences.set(request, { ...audienceOf(request), ...known });
 }
 
 /** Returns the text to send in answer to the request: JSON, or plain text if `body` is a string. */
 export function outgoingText(request: Request, body: unknown, schema: Schema): string {
-  const audience = audiences.get(request) ?? ANONYMOUS;
+  const audience = audienceOf(request);
   const shown = seesSecretsOf(audience.principal, audience.owner)
     ? forOwner(body, schema, audience)
     : masked(body, schema, audience, false, 0);

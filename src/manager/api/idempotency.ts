@@ -3,7 +3,7 @@
  * job. A key is bound to the caller and the request body. The job id is stored under the key before the job is created.
  * If the process crashes between the two steps, the retry completes the creation with the same id.
  */
-import { createHash, randomUUID } from 'node:crypto';
+import { randomUUID, hash } from 'node:crypto';
 import { InputError } from '../../errors.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { JobStore } from '../../features/jobs/store/access/store.ts';
@@ -78,9 +78,9 @@ function locateKey(store: JobStore, { principal, key, body, scope = '' }: KeyedR
       { path: 'Idempotency-Key', message: `must have 1 to ${MAX_KEY_LENGTH} characters` },
     ]);
   }
-  const owner = digest(`${principal.role}\0${principal.user}`).slice(0, 16);
+  const owner = hash('sha256', `${principal.role}\0${principal.user}`).slice(0, 16);
   const text = JSON.stringify(body, (_key, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value));
-  return { redisKey: store.keys.idempotency(owner, digest(scope + key)), request: digest(text) };
+  return { redisKey: store.keys.idempotency(owner, hash('sha256', scope + key)), request: hash('sha256', text) };
 }
 
 async function readJobId(store: JobStore, { redisKey, request }: KeyLocation): Promise<string | null> {
@@ -90,8 +90,4 @@ async function readJobId(store: JobStore, { redisKey, request }: KeyLocation): P
   throw new InputError('the idempotency key was used with another request', [
     { path: 'Idempotency-Key', message: 'was used with another request' },
   ]);
-}
-
-function digest(text: string): string {
-  return createHash('sha256').update(text).digest('hex');
 }

@@ -20,9 +20,5 @@ export function isLocalRequest({ host, origin }: IncomingHttpHeaders): boolean {
 }
 
 function isLoopbackUrl(url: string): boolean {
-  try {
-    return isLoopback(new URL(url).hostname);
-  } catch {
-    return false;
-  }
+  return isLoopback(URL.parse(url)?.hostname ?? '');
 }

@@ -19,23 +19,9 @@ import { isObjectNotArray } from '../../util/values/objects.ts';
 import { ProblemDocument } from './documents.ts';
 import { outgoingText } from './exit.ts';
 import { explainRedisFailure } from './redis-failures.ts';
+import type { Source } from './to-document.ts';
 
-export interface Problem {
-  readonly type: string;
-  readonly title: string;
-  readonly status: number;
-  readonly detail?: string;
-  /** The celeriac error code, as listed in docs/reference/errors.md. */
-  readonly code?: string;
-  /** Validation errors, each with the path of the invalid field in the request. */
-  readonly errors?: readonly { readonly path: string; readonly message: string }[];
-  /** The job's current status, if that status does not allow the requested action. */
-  readonly job_status?: string;
-  /** The earlier task of a workflow that holds up the task with this id. */
-  readonly blocked_by?: string;
-  /** The steps that a refused resume would repeat. */
-  readonly handled_steps?: readonly { readonly step: string; readonly followed_by: string }[];
-}
+type Problem = Source<typeof ProblemDocument>;
 
 const TITLES: Readonly<Record<number, string>> = {
   400: 'Bad request',
@@ -53,7 +39,16 @@ const TITLES: Readonly<Record<number, string>> = {
   503: 'Service unavailable',
 };
 
-export function problem(status: number, detail?: string, more: Omit<Partial<Problem>, 'status'> = {}): Problem {
+const STATUSES = [
+  [JobNotFoundError, 404],
+  [UnauthenticatedError, 401],
+  [ForbiddenError, 403],
+  [ConfigError, 400],
+  [EncodeError, 400],
+  [DecodeError, 400],
+] as const;
+
+export function problem(status: number, detail?: string, more: Partial<Problem> = {}): Problem {
   return {
     type: 'about:blank',
     title: TITLES[status] ?? 'Error',
@@ -64,8 +59,8 @@ export function problem(status: number, detail?: string, more: Omit<Partial<Prob
 }
 
 /** Returns an error that the error handler sends as a problem document with this status. */
-export function httpError(status: number, message: string): Error {
-  return Object.assign(new Error(message), { status });
+export function httpError(status: number, message: string, options?: ErrorOptions): Error {
+  return Object.assign(new Error(message, options), { status });
 }
 
 export function sendProblem(response: Response, document: Problem): void {
@@ -75,12 +70,6 @@ export function sendProblem(response: Response, document: Problem): void {
     .status(document.status)
     .type('application/problem+json')
     .send(outgoingText(response.req, document, ProblemDocument));
-}
-
-export interface ProblemOptions {
-  readonly logger: Logger;
-  /** If true, conflicts are reported as 400 instead of 409. Set by `celeriac_manager_legacy_conflicts`. */
-  readonly conflictsAs400: boolean;
 }
 
 /** Converts an error to a problem document. Returns null for an internal error that the client cannot act on. */
@@ -97,17 +86,8 @@ export function problemOf(error: unknown, conflictsAs400 = false): Problem | nul
   if (!(error instanceof CeleriacError)) return fromHttpError(error);
   const failure = explainRedisFailure(error);
   if (failure !== null) return problem(503, failure, { code: error.code });
-  const status =
-    error instanceof JobNotFoundError
-      ? 404
-      : error instanceof UnauthenticatedError
-        ? 401
-        : error instanceof ForbiddenError
-          ? 403
-          : error instanceof ConfigError || error instanceof EncodeError || error instanceof DecodeError
-            ? 400
-            : null;
-  return status === null ? null : problem(status, error.message, { code: error.code });
+  const [, status] = STATUSES.find(([kind]) => error instanceof kind) ?? [];
+  return status === undefined ? null : problem(status, error.message, { code: error.code });
 }
 
 /** Converts errors that have an HTTP `status` property, as thrown by Express, the body parser and JWT verification. */
@@ -119,7 +99,8 @@ function fromHttpError(error: unknown): Problem | null {
   return problem(status, typeof message === 'string' ? message : undefined);
 }
 
-export function problemHandler({ logger, conflictsAs400 }: ProblemOptions): ErrorRequestHandler {
+/** @param conflictsAs400 - reports conflicts as 400 instead of 409. Set by `celeriac_manager_legacy_conflicts` */
+export function problemHandler(logger: Logger, conflictsAs400: boolean): ErrorRequestHandler {
   return (error: unknown, request, response, next) => {
     const document = problemOf(error, conflictsAs400);
     // The document omits the command or key that an operator has to correct.

@@ -1,4 +1,5 @@
 /** Runs the HTTP server of the API, starts the manager's background work, and shuts both down gracefully. */
+import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { isIP } from 'node:net';
@@ -62,7 +63,7 @@ export async function serve(
   const server = createServer(SERVER_OPTIONS, app);
   server.timeout = IDLE_MS;
   serveUpgrades(server, app);
-  await listen(server, host, port);
+  await once(server.listen(port, host), 'listening');
   const address = server.address() as AddressInfo;
   const stopAll = (): Promise<void> => stop(server, () => api.closeStreams()).then(() => api.stop());
   try {
@@ -78,21 +79,8 @@ export async function serve(
     host,
     port: address.port,
     url: `http://${isIP(host) === 6 ? `[${host}]` : host}:${address.port}`,
-    stop: () => {
-      stopping ??= stopAll();
-      return stopping;
-    },
+    stop: () => (stopping ??= stopAll()),
   };
-}
-
-async function listen(server: Server, host: string, port: number): Promise<void> {
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject);
-    server.listen(port, host, () => {
-      server.off('error', reject);
-      resolve();
-    });
-  });
 }
 
 /**

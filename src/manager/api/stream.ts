@@ -2,6 +2,7 @@
  * Streams a job's changes as server-sent events. Each change is a `job` event with the job as its data. The stream
  * closes when the job, and any job that continues it, has finished.
  */
+import { once } from 'node:events';
 import type { Request, Response } from 'express';
 import { setInterval, setTimeout } from '../../util/async/timers.ts';
 import { isOver, type Job } from '../job.ts';
@@ -82,16 +83,7 @@ export class JobStreams {
  * long.
  */
 async function waitForDrain(response: Response, closed: AbortSignal): Promise<void> {
-  if (closed.aborted) return;
-  await new Promise<void>((resolve) => {
-    const timer = setTimeout(() => response.destroy(), DRAIN_TIMEOUT_MS);
-    const done = (): void => {
-      clearTimeout(timer);
-      closed.removeEventListener('abort', done);
-      response.off('drain', done);
-      resolve();
-    };
-    response.on('drain', done);
-    closed.addEventListener('abort', done);
-  });
+  const timer = setTimeout(() => response.destroy(), DRAIN_TIMEOUT_MS);
+  await once(response, 'drain', { signal: closed }).catch(() => undefined);
+  clearTimeout(timer);
 }

@@ -88,9 +88,7 @@ type Converter = (value: unknown) => unknown;
 const converters = new WeakMap<z.core.$ZodType, Converter>();
 
 function converterOf(schema: z.core.$ZodType): Converter {
-  const converter = converters.get(schema) ?? compile(schema);
-  converters.set(schema, converter);
-  return converter;
+  return converters.getOrInsertComputed(schema, compile);
 }
 
 function compile(schema: z.core.$ZodType): Converter {

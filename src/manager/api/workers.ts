@@ -14,7 +14,8 @@ import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import { PACES } from '../command-budget.ts';
-import { coalesce, rejectAfter } from './coalesced-inspect.ts';
+import { coalesce } from './coalesced-inspect.ts';
+import { rejectAfter } from '../../util/async/with-timeout.ts';
 
 /** Python's solo pool sends no heartbeat during a task, and nothing else shows it here. So any worker gets this long. */
 const BUSY_MS = 60_000;

@@ -18,6 +18,7 @@ import { setTimeout } from '../../util/async/timers.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { reportBackgroundError } from '../base/background-errors.ts';
 import { asError, isReplyError, replyCode } from '../base/errors.ts';
+import { rejectAfter } from '../../util/async/with-timeout.ts';
 
 export interface CredentialSource {
   /** Name of the setting, for error messages. */
@@ -230,11 +231,4 @@ async function fromThread(name: string): Promise<Credentials> {
   return last === undefined
     ? rejectAfter(FUNCTION_TIMEOUT_MS, response)
     : rejectAfter(THREAD_TIMEOUT_MS, response).catch(() => last);
-}
-
-function rejectAfter<T>(ms: number, promise: Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`no reply within ${ms / 1000} s`)), ms);
-    promise.finally(() => clearTimeout(timer)).then(resolve, reject);
-  });
 }

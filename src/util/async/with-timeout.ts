@@ -14,3 +14,11 @@ export function withTimeout(ms: number, work: Promise<unknown>): Promise<void> {
     work.then(end, end);
   });
 }
+
+/** Returns the result of a request, or rejects if it has none after `ms`. */
+export function rejectAfter<T>(ms: number, promise: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Error(`no reply within ${ms / 1000} s`)), ms);
+    promise.finally(() => clearTimeout(timer)).then(resolve, reject);
+  });
+}

@@ -142,7 +142,7 @@ test('a job is queued once if another manager sends it while its creator waits f
   // This app does not know that the task is unique, so it uses another script.
   const other = autoClose(new JobManager(autoClose(new Celeriac('other', { brokerUrl: url, resultBackend: url }))));
   await until('the other manager to send the job', async () => {
-    await other.ensureSent('job');
+    await (await other.parts()).sender.ensureSent('job');
     return (await redis.command('HGET', 'celeriac:job:job', 'sent')) === '1';
   });
   held.cut();

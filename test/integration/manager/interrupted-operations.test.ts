@@ -13,7 +13,7 @@ import type { JobStore } from '../../../src/features/jobs/store/access/store.ts'
 import { CANCELLED } from '../../../src/features/jobs/store/lifecycle/finish.ts';
 import { series } from '../../../src/features/jobs/store/resumes/current-job.ts';
 import { Reconciler } from '../../../src/features/jobs/upkeep/reconcile.ts';
-import { reconcilePorts } from '../../../src/manager/reconcile-ports.ts';
+import { reconcilePorts } from '../../../src/manager/ports.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
@@ -409,7 +409,7 @@ test('the manager sends the message of a job whose creator died before sending i
   }));
   await manager.start();
   await until('its message to be sent', async () => (await manager.getJob(id)).isSent);
-  await manager.ensureSent(id);
+  await (await manager.parts()).sender.ensureSent(id);
   expect((await app.control.listWaiting({ queue: 'unsent' })).tasks).toMatchObject([{ id, name: 't.add' }]);
 });
 

@@ -11,6 +11,7 @@ import { startPythonWorker, startWorker } from '../../support/processes.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
+import { checkAction } from '../../../src/manager/resumption.ts';
 
 const beatScheduler = 'redbeat.RedBeatScheduler';
 const DAY = 86_400;
@@ -443,10 +444,10 @@ const DAY = 86_400;
     await ended('done since', 'failed');
     gate('done since').resolve();
     await untilStatus(await jobs.restartJob('done since'), 'completed');
-    const job = await jobs.getJob('done since');
+    const [job, ports] = [await jobs.getJob('done since'), await jobs.parts()];
     // A restart within ten seconds only returns the last one.
     const clock = jest.spyOn(Date, 'now').mockReturnValue(Date.now() + 10_000);
-    const checked = jobs.check('restart', job).finally(() => clock.mockRestore());
+    const checked = checkAction(ports, 'restart', job).finally(() => clock.mockRestore());
     await expect(checked).rejects.toThrow('that has done its work');
   });
 

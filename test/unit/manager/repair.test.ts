@@ -1,8 +1,9 @@
 import { expect, test } from '@jest/globals';
 import { BrokerConnectionError, ConfigError } from '../../../src/errors.ts';
 import { STANDARD_KEYS } from '../../../src/features/jobs/store/format/keys.ts';
-import { Repair, type RepairPorts } from '../../../src/manager/repair.ts';
+import { Repair } from '../../../src/manager/repair.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
+import type { ManagerPorts } from '../../../src/manager/ports.ts';
 
 /** Returns a repair for an index whose pending jobs have not been sent yet. */
 function repairOf(pending: readonly string[], ensureSent: (id: string) => Promise<void>) {
@@ -22,7 +23,12 @@ function repairOf(pending: readonly string[], ensureSent: (id: string) => Promis
   const reader = {
     many: async (ids: readonly string[]) => ids.map((jobId) => ({ jobId, status: 'pending', isSent: false })),
   };
-  const ports = { store, reader, ensureSent, logger: keepingLogger(lines) } as unknown as RepairPorts;
+  const ports = {
+    store,
+    reader,
+    sender: { ensureSent },
+    app: { logger: keepingLogger(lines) },
+  } as unknown as ManagerPorts;
   return { repair: new Repair(ports), looked, lines };
 }
 

@@ -9,6 +9,7 @@ import { mustNotBeViewer } from '../principal.ts';
 import { problemOf } from '../problem.ts';
 import type { Operation } from './operation.ts';
 import { Reply, type Stream } from './reply.ts';
+import { logAudit, recordAudit } from '../audit.ts';
 
 /** A request that has been handled: its validated input, and the response that is yet to be sent. */
 export interface Handled {
@@ -18,7 +19,7 @@ export interface Handled {
 
 /** Runs `work` if Redis is available and the caller is not a viewer, and writes the audit entry. */
 export async function audited(
-  { audit, manager, redisHealth }: ApiContext,
+  { manager: { app }, auditRedis, redisHealth }: ApiContext,
   { id: operationId, jobAction }: Operation,
   request: Request,
   work: () => Promise<Handled>,
@@ -35,8 +36,8 @@ export async function audited(
     hasStarted = true;
     mustNotBeViewer(base.principal);
     const handled = await work();
-    const change = describeChange(isJobRoute, pathId(request), handled, manager.app.config.celeriacHideArguments);
-    await audit.record({ ...base, ...change, outcome: 'done' });
+    const change = describeChange(isJobRoute, pathId(request), handled, app.config.celeriacHideArguments);
+    await recordAudit(app, auditRedis, { ...base, ...change, outcome: 'done' });
     return handled;
   } catch (error) {
     const problemDocument = problemOf(error);
@@ -50,8 +51,8 @@ export async function audited(
     };
     // `hasStarted` is false if Redis was already down when the request arrived. In that case write the audit entry to
     // the log only. A write to the audit stream would wait in memory until Redis is back, one for every failed request.
-    if (hasStarted) await audit.record(entry);
-    else audit.log(entry);
+    if (hasStarted) await recordAudit(app, auditRedis, entry);
+    else logAudit(app.logger, entry);
     throw error;
   }
 }

@@ -22,6 +22,7 @@ import { Reply } from './reply.ts';
 import { scopedKey } from '../../../protocol/scope.ts';
 import { currentHeaders, sendingForOperator } from '../../../tasks/context/passed-headers.ts';
 import { isBuiltinTask, SEND_TO_JOB } from '../../../protocol/builtin-tasks.ts';
+import { definedOnly } from '../../../util/values/defined-only.ts';
 
 type RawBody = z.output<typeof CreateJob>;
 /** The request body with its null fields removed. */
@@ -86,7 +87,7 @@ export async function create(context: Call<RawBody>): Promise<JobReply> {
  * manager that handled the first request crashed before sending it.
  */
 async function replayCreation(context: ApiContext, jobId: string, body: Body): Promise<JobReply> {
-  await context.manager.ensureSent(jobId);
+  await (await context.manager.parts()).sender.ensureSent(jobId);
   return created(context, jobId, await warningsFor(context, body), REPLAYED);
 }
 
@@ -126,26 +127,17 @@ function assertRunnable({ metadata, countdown = 0, eta, expires }: Body): void {
 }
 
 function optionsOf(body: Body, principal: Principal): CreateJobOptions {
-  const { parameters, kwargs, description, priority, queue, countdown, eta, expires } = body;
+  const { args, parameters, kwargs, description, priority, queue, countdown, eta, expires } = body;
+  const { job_type: jobType, time_limit: timeLimit, soft_time_limit: softTimeLimit } = body;
   const owner = ownerOf(body, principal);
-  return {
+  return definedOnly({
+    ...{ args, jobType, priority, queue, countdown, timeLimit, softTimeLimit },
     kwargs: { ...kwargs, ...parameters },
     userId: String(owner),
-    metadata: {
-      ...body.metadata,
-      ...(description === undefined ? {} : { description }),
-      user_id: owner,
-    },
-    ...(body.args === undefined ? {} : { args: body.args }),
-    ...(body.job_type === undefined ? {} : { jobType: body.job_type }),
-    ...(priority === undefined ? {} : { priority }),
-    ...(queue === undefined ? {} : { queue }),
-    ...(countdown === undefined ? {} : { countdown }),
-    ...(eta === undefined ? {} : { eta: new Date(eta) }),
-    ...(expires === undefined ? {} : { expires: typeof expires === 'number' ? expires : new Date(expires) }),
-    ...(body.time_limit === undefined ? {} : { timeLimit: body.time_limit }),
-    ...(body.soft_time_limit === undefined ? {} : { softTimeLimit: body.soft_time_limit }),
-  };
+    metadata: { ...body.metadata, ...definedOnly({ description }), user_id: owner },
+    eta: eta === undefined ? undefined : new Date(eta),
+    expires: typeof expires === 'string' ? new Date(expires) : expires,
+  });
 }
 
 /**

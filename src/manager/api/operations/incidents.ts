@@ -1,7 +1,5 @@
 /** The routes that explain a workflow that hangs, and a worker that has died. */
 import { z } from 'zod';
-import type { Celeriac } from '../../../app/app.ts';
-import { isRecentlyLost, type DepartedWorker } from '../../../operations/history/departed-workers.ts';
 import { receivedTasks } from '../../../operations/history/received-tasks.ts';
 import { workflow } from '../../../operations/workflow/workflow.ts';
 import { coverageOfTasks } from '../coverage.ts';
@@ -69,9 +67,3 @@ export const INCIDENT_OPERATIONS = [
     },
   }),
 ];
-
-/** Returns the workers that were lost recently, the latest first. */
-export async function lostWorkers({ history }: Celeriac): Promise<DepartedWorker[]> {
-  const workers = await history.departedWorkers();
-  return workers.filter(isRecentlyLost);
-}

@@ -21,7 +21,7 @@ export const MONITORING_OPERATIONS = [
     output: MetricsText,
     docs: { contentType: 'text/plain', responses: { 200: 'Metrics' } },
     handle: async ({ metrics }) =>
-      new Reply(await metrics.text(), { headers: { 'Content-Type': metrics.contentType } }),
+      new Reply(await metrics.metrics(), { headers: { 'Content-Type': metrics.contentType } }),
   }),
   operation({
     ...HEALTH_CHECK,

@@ -8,7 +8,7 @@ import * as documents from '../documents.ts';
 import type { Source } from '../to-document.ts';
 import { httpError } from '../problem.ts';
 import { operation } from './operation.ts';
-import { broadcast, CONFIRM_TIMEOUT, fieldsOf, numberOrNull, type Fields } from './replies.ts';
+import { fieldsOf, numberOrNull, requestFrom, type Fields } from './replies.ts';
 
 type Pool = Pick<Source<typeof documents.Worker>, 'pool' | 'concurrency' | 'poolSize' | 'autoscale' | 'canResize'>;
 
@@ -66,7 +66,7 @@ export function poolOf(stats: unknown): Pool {
 }
 
 async function readPool(app: Celeriac, node: string): Promise<Pool | null> {
-  const stats = (await broadcast(app, 'stats', {}, { destination: [node], timeout: CONFIRM_TIMEOUT })).get(node);
+  const stats = await requestFrom(app, node, 'stats');
   return stats === undefined ? null : poolOf(stats);
 }
 
@@ -104,7 +104,7 @@ async function changeSize(app: Celeriac, node: string, pool: Pool, input: z.outp
 
 /** Sends a command to one worker. @throws an error with status 409 unless the worker confirms it. */
 async function command(app: Celeriac, node: string, name: string, args: Fields): Promise<void> {
-  const reply = (await broadcast(app, name, args, { destination: [node], timeout: CONFIRM_TIMEOUT })).get(node);
+  const reply = await requestFrom(app, node, name, args);
   if (reply === undefined) throw httpError(409, `${node} did not confirm the change: check its pool before you retry`);
   const { ok, error } = fieldsOf(reply);
   if (ok === undefined) throw httpError(409, `${node} refused the change, or made only a part of it: ${String(error)}`);

@@ -2,7 +2,6 @@
 import type { PauseReport } from '../../../operations/queues/pausing.ts';
 import { listQueues } from '../../../operations/queues/queue-list.ts';
 import * as documents from '../documents.ts';
-import type { Source } from '../to-document.ts';
 import { NoInput, operation, pluralize } from './operation.ts';
 import { CONFIRM_TIMEOUT, INSPECT_TIMEOUT } from './replies.ts';
 
@@ -31,25 +30,19 @@ export const QUEUE_OPERATIONS = [
       };
     },
   }),
-  operation({
-    id: 'pauseQueue',
-    method: 'post',
-    path: '/cluster/queues/{id}/pause',
-    summary: 'Pause a queue',
-    input: NoInput,
-    output: documents.ActionResult,
-    handle: async ({ app, id }) => outcomeOf('paused', await app.control.pauseQueue(id, { timeout: CONFIRM_TIMEOUT })),
-  }),
-  operation({
-    id: 'resumeQueue',
-    method: 'post',
-    path: '/cluster/queues/{id}/resume',
-    summary: 'Resume a paused queue',
-    input: NoInput,
-    output: documents.ActionResult,
-    handle: async ({ app, id }) =>
-      outcomeOf('resumed', await app.control.resumeQueue(id, { timeout: CONFIRM_TIMEOUT })),
-  }),
+  ...(['pause', 'resume'] as const).map((verb) =>
+    operation({
+      id: `${verb}Queue`,
+      method: 'post',
+      path: `/cluster/queues/{id}/${verb}`,
+      summary: verb === 'pause' ? 'Pause a queue' : 'Resume a paused queue',
+      input: NoInput,
+      output: documents.ActionResult,
+      handle: async ({ app, id }) => ({
+        message: describePause(`${verb}d`, await app.control[`${verb}Queue`](id, { timeout: CONFIRM_TIMEOUT })),
+      }),
+    }),
+  ),
   operation({
     id: 'checkPurge',
     method: 'get',
@@ -77,14 +70,11 @@ export const QUEUE_OPERATIONS = [
   }),
 ];
 
-function outcomeOf(
-  verb: string,
-  { queue, told, unconfirmed, silent }: PauseReport,
-): Source<typeof documents.ActionResult> {
+function describePause(verb: string, { queue, told, unconfirmed, silent }: PauseReport): string {
   const missing = [...unconfirmed, ...silent];
   const sentences = [`Queue ${queue} is ${verb}.`];
   if (verb === 'paused' && told.length > 0)
     sentences.push(`${told.join(', ')} may still run prefetched tasks, and will consume again after a restart.`);
   if (missing.length > 0) sentences.push(`No confirmation from ${missing.join(', ')}.`);
-  return { message: sentences.join(' ') };
+  return sentences.join(' ');
 }

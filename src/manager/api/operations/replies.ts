@@ -22,12 +22,16 @@ export async function broadcast(
   return mergeReplies(replies);
 }
 
+/** Sends a command to one worker. Returns undefined if it does not reply. */
+export async function requestFrom(app: Celeriac, node: string, command: string, args?: Fields): Promise<unknown> {
+  return (await broadcast(app, command, args, { destination: [node], timeout: CONFIRM_TIMEOUT })).get(node);
+}
+
 /** Like `broadcast`, but keeps the replies of workers with the same name apart. */
 export async function broadcastToProcesses(app: Celeriac, command: string): Promise<Map<string, unknown[]>> {
   const replies = await app.control.broadcast(command, {}, { reply: true, timeout: INSPECT_TIMEOUT });
   const byNode = new Map<string, unknown[]>();
-  for (const [node, reply] of replies.flatMap((each) => Object.entries(each)))
-    byNode.set(node, [...(byNode.get(node) ?? []), reply]);
+  for (const [node, reply] of replies.flatMap((each) => Object.entries(each))) byNode.getOrInsert(node, []).push(reply);
   return byNode;
 }
 

@@ -9,8 +9,6 @@ import { outgoingText } from '../exit.ts';
 import { toDocument } from '../to-document.ts';
 
 export interface ReplyOptions {
-  /** HTTP status to send instead of the route's usual success status. */
-  readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
   /** The `Location` header, relative to /api/v1. The prefix under which the API is mounted is added automatically. */
   readonly location?: string;
@@ -18,7 +16,7 @@ export interface ReplyOptions {
   readonly isConditional?: boolean;
 }
 
-/** A handler's response with its own status or headers. A handler that needs neither returns just the body. */
+/** A handler's response with its own headers. A handler that needs none returns just the body. */
 export class Reply<Body = unknown> {
   /** Serialized as JSON. A string is sent as text, with the JSON content type unless `headers` sets another. */
   readonly body: Body | string;
@@ -29,9 +27,9 @@ export class Reply<Body = unknown> {
     this.#options = options;
   }
 
-  send(response: Response, schema: z.ZodType, defaultStatus = 200): void {
+  send(response: Response, schema: z.ZodType, status = 200): void {
     const text = outgoingText(response.req, toDocument(schema, this.body), schema);
-    const { status = defaultStatus, headers = {}, location, isConditional = false } = this.#options;
+    const { headers = {}, location, isConditional = false } = this.#options;
     response.status(status).set(headers);
     if (location !== undefined) response.set('Location', response.req.baseUrl + location);
     // The tag is that of the masked text, because a digest of a secret would let its reader test guesses.

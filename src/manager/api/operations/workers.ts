@@ -7,10 +7,18 @@ import { InputError } from '../../../errors.ts';
 import * as documents from '../documents.ts';
 import type { Source } from '../to-document.ts';
 import type { EventSenders } from '../event-senders.ts';
-import { lostWorkers } from './incidents.ts';
 import { NoInput, operation, pluralize } from './operation.ts';
 import { poolOf, RESIZE_POOL } from './pools.ts';
-import { broadcast, broadcastToProcesses, CONFIRM_TIMEOUT, fieldsOf, itemsOf, numberOrNull } from './replies.ts';
+import {
+  broadcast,
+  broadcastToProcesses,
+  CONFIRM_TIMEOUT,
+  fieldsOf,
+  itemsOf,
+  numberOrNull,
+  requestFrom,
+} from './replies.ts';
+import { isRecentlyLost } from '../../../operations/history/departed-workers.ts';
 
 type Process = Source<typeof documents.Worker>['processes'][number];
 
@@ -36,7 +44,7 @@ export const WORKER_OPERATIONS = [
         broadcastToProcesses(app, 'stats'),
         broadcast(app, 'active_queues'),
         broadcast(app, 'active', { safe: true }),
-        lostWorkers(app),
+        app.history.departedWorkers().then((departed) => departed.filter(isRecentlyLost)),
       ]);
       const replying = new Set([...stats.keys(), ...queues.keys(), ...active.keys()]);
       const missing = new Map(
@@ -101,14 +109,9 @@ export const WORKER_OPERATIONS = [
     input: z.strictObject({ queue: z.string().min(1).max(255) }),
     output: documents.ActionResult,
     async handle({ app, id, input: { queue } }) {
-      const replies = await broadcast(
-        app,
-        'cancel_consumer',
-        { queue },
-        { destination: [id], timeout: CONFIRM_TIMEOUT },
-      );
-      if (replies.size === 0) return null;
-      const { error } = fieldsOf([...replies.values()][0]);
+      const reply = await requestFrom(app, id, 'cancel_consumer', { queue });
+      if (reply === undefined) return null;
+      const { error } = fieldsOf(reply);
       if (typeof error === 'string') throw new InputError(`${id} refused to cancel the queue: ${error}`);
       return { message: `${id} no longer consumes ${queue}.` };
     },

@@ -7,7 +7,7 @@ import { CANCEL, FAIL, SHELVE } from '../../../../src/features/jobs/store/access
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { Celeriac, chain, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { Reconciler, type ReconcilePorts } from '../../../../src/features/jobs/upkeep/reconcile.ts';
-import { reconcilePorts } from '../../../../src/manager/reconcile-ports.ts';
+import { reconcilePorts } from '../../../../src/manager/ports.ts';
 import { messageOf } from '../../../../src/manager/sending.ts';
 import { entryText } from '../../../../src/protocol/redelivery.ts';
 import { WholeFloat } from '../../../../src/protocol/values/python-number.ts';
