@@ -125,6 +125,14 @@ test('checkKeyNames rejects an unknown argument name and suggests the closest on
   expect(() => checkKeyNames('tasks.any', 'limits.by', 'tenant_id', open)).not.toThrow();
 });
 
+test('checkKeyNames suggests the path to a field of a destructured parameter', () => {
+  const rebuild = defineTask('rebuild', {}, (_region: string, { shop }: { shop: { id: number } }) => shop.id);
+  expect(() => checkKeyNames('rebuild', 'unique.by', 'shop.id', rebuild)).toThrow(
+    '(its arguments are _region, arg1; for a field of a destructured argument, write "arg1.shop.id")',
+  );
+  expect(keyReader('arg1.shop.id', rebuild)(['eu', { shop: { id: 7 } }], {})).toBe('7');
+});
+
 test.each([
   ['tenant_id', true],
   [['a', 'b.c'], true],
