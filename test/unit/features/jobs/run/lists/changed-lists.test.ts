@@ -83,6 +83,14 @@ describe.each<[string, <Result>(task: TaskContext, list: () => Promise<Result>) 
     expect(await next(rows(2, 4, 5))).toEqual({ results: rows(2, 4, 5, 1, 3), processed: 5, total: 5 });
   });
 
+  test.each([{}, { collect: true }])('finished items that have left the list still count, with %j', async (options) => {
+    const { next, stopAfter } = job(options);
+    await stopAfter(2, rows(1, 2, 3, 4, 5, 6));
+    await stopAfter(1, rows(3, 4, 5, 6));
+    await stopAfter(0, rows(4, 5, 6));
+    expect(await next(rows(4, 5, 6))).toMatchObject({ processed: 6, total: 6 });
+  });
+
   test('a collecting list that has lost a batch fails, because its rows may be in another', async () => {
     const { next, stopAfter } = job({ collect: true, idOf: ([first]: number[]) => first });
     await stopAfter(1, inBatches([1, 2, 3], 2));
@@ -107,6 +115,15 @@ test('a finished list that gets a new page fails if it collects, and otherwise r
     collecting((task) => task.processWithCheckpoints(page, () => 1, { collect: true }));
   await collect(rows(1, 2));
   await expect(collect(rows(3))).rejects.toThrow('give each page a task.each of its own');
+});
+
+test('a finished list counts its items again in a step that is repeated, but not for a new page outside steps', async () => {
+  const [paging, stepping] = [newJob(), newJob()];
+  const list = (task: TaskContext, ...ids: number[]) => task.processWithCheckpoints(rows(...ids), () => undefined);
+  await paging((task) => list(task, 1, 2));
+  expect(await paging((task) => list(task))).toEqual({ processed: 0, total: 0 });
+  await expect(stepping((task) => task.step('list', () => list(task, 1, 2).then(fail)))).rejects.toThrow('refused');
+  expect(await stepping((task) => task.step('list', () => list(task)))).toEqual({ processed: 2, total: 2 });
 });
 
 test('a function may change its item, in a later run and in a further attempt of its step', async () => {
