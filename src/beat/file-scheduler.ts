@@ -8,6 +8,7 @@
  * keeps several beats from sending the same run (shared-runs.ts).
  */
 import type { CoreApp } from '../client/app.ts';
+import { tryOr } from '../util/values/try-or.ts';
 import { ClockJumps, scheduleBaseTime, SYSTEM_CLOCKS } from './clock-jumps.ts';
 import { scheduleContext } from './context.ts';
 import { readEntries } from './entries.ts';
@@ -333,17 +334,9 @@ export class FileScheduler implements Scheduler {
     // After the clock was set back, the entry must not wait until the time of its change comes again.
     const change = this.#changes.get(entry.name);
     if (change !== undefined && change.at > now) this.#changes.set(entry.name, { ...change, at: now });
-    this.#plan.set(entry.name, { entry, since: this.#baseTime(entry, now), checkAt: now });
-  }
-
-  #baseTime({ schedule, lastRunAt }: Entry, now: number): number {
-    try {
-      return scheduleBaseTime(schedule, lastRunAt, now, this.#context);
-    } catch {
-      // A user-defined schedule threw. Do not log that here: `#checkDue` calls the same schedule next and logs its
-      // error.
-      return lastRunAt;
-    }
+    // A user-defined schedule may throw. Do not log that here: `#checkDue` calls the same schedule next and logs its error.
+    const since = tryOr(() => scheduleBaseTime(entry.schedule, entry.lastRunAt, now, this.#context), entry.lastRunAt);
+    this.#plan.set(entry.name, { entry, since, checkAt: now });
   }
 
   #write(): void {

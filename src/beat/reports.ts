@@ -10,6 +10,8 @@ import { nowAndPeriodic } from '../util/async/periodic.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
 import { errorMessage } from '../util/values/error-message.ts';
 import { isObjectNotArray } from '../util/values/objects.ts';
+import { tryOr } from '../util/values/try-or.ts';
+import { isTime } from './run.ts';
 import type { EntryStatus } from './scheduler.ts';
 
 export interface BeatReport {
@@ -66,17 +68,10 @@ export async function readReports(app: CoreApp): Promise<BeatReport[]> {
 }
 
 function parse(text: string): Pick<BeatReport, 'reportedAt' | 'startedAt' | 'entries'> | null {
-  try {
-    const { reportedAt, startedAt, entries } = JSON.parse(text) as Record<string, unknown>;
-    if (!isTime(reportedAt) || !Array.isArray(entries)) return null;
-    return { reportedAt, startedAt: isTime(startedAt) ? startedAt : undefined, entries: entries.filter(isStatus) };
-  } catch {
-    return null;
-  }
-}
-
-function isTime(value: unknown): value is number {
-  return typeof value === 'number' && !Number.isNaN(new Date(value).getTime());
+  const { reportedAt, startedAt, entries } =
+    tryOr(() => JSON.parse(text) as Record<string, unknown> | null, null) ?? {};
+  if (!isTime(reportedAt) || !Array.isArray(entries)) return null;
+  return { reportedAt, startedAt: isTime(startedAt) ? startedAt : undefined, entries: entries.filter(isStatus) };
 }
 
 function isStatus(value: unknown): value is EntryStatus {

@@ -30,3 +30,8 @@ export function readRun(value: unknown): Run | undefined {
 export function isPastDeadline(schedule: Schedule, at: number, now: number, context: ScheduleContext): boolean {
   return now - at > (context.deadlineSeconds ?? Infinity) * 1000 && schedule instanceof Crontab;
 }
+
+/** Returns true for Unix milliseconds within the range of a JavaScript Date, which ends in the year 275760. */
+export function isTime(value: unknown): value is number {
+  return typeof value === 'number' && !Number.isNaN(new Date(value).getTime());
+}

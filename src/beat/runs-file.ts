@@ -11,8 +11,9 @@ import { decodeText } from '../config/read-text.ts';
 import { ConfigError } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import { isSpecial, replaceFile } from '../util/system/replace-file.ts';
+import { tryOr } from '../util/values/try-or.ts';
 import type { EntryRuns } from './entry.ts';
-import { readRun, type Run } from './run.ts';
+import { isTime, readRun, type Run } from './run.ts';
 import { afterChange, isChangedCrontab, readChange, type ScheduleChange } from './schedule-change.ts';
 import { readSchedule } from './schedules/read-schedule.ts';
 import type { Schedule, ScheduleContext } from './schedules/schedule.ts';
@@ -198,20 +199,11 @@ function isPythonDbm(bytes: Buffer): boolean {
  * beat runs on another machine.
  */
 export function peekRuns(path: string): StoredRuns['runs'] | null {
-  try {
-    return parse(readFileSync(path, 'utf8'))?.runs ?? null;
-  } catch {
-    return null;
-  }
+  return tryOr(() => parse(readFileSync(path, 'utf8')), null)?.runs ?? null;
 }
 
 function parse(text: string): StoredRuns | null {
-  let data: unknown;
-  try {
-    data = JSON.parse(text);
-  } catch {
-    return null;
-  }
+  const data = tryOr(() => JSON.parse(text) as unknown, null);
   if (!isPlainObject(data) || data['format'] !== FORMAT || typeof data['zone'] !== 'string') return null;
   if (!isPlainObject(data['entries'])) return null;
   const runs = new Map<string, StoredEntry>();
@@ -224,33 +216,15 @@ function parse(text: string): StoredRuns | null {
 
 /** Reads an entry that was stored as JSON. Returns undefined if it is invalid. */
 export function readStoredEntry(value: unknown): StoredEntry | undefined {
-  if (!isRuns(value)) return undefined;
+  if (!isPlainObject(value)) return undefined;
   // Format 6 has `schedule`.
   const { lastRunAt, totalRunCount, pending, schedule, lastSchedule = schedule, change } = value;
+  if (!isTime(lastRunAt) || typeof totalRunCount !== 'number' || !Number.isInteger(totalRunCount)) return undefined;
   return {
     lastRunAt,
     totalRunCount,
     pending: readRun(pending),
-    schedule: trySchedule(lastSchedule),
+    schedule: tryOr(() => readSchedule(lastSchedule, 'schedule'), undefined),
     change: readChange(change),
   };
-}
-
-function trySchedule(value: unknown): Schedule | undefined {
-  try {
-    return readSchedule(value, 'schedule');
-  } catch {
-    return undefined;
-  }
-}
-
-function isRuns(value: unknown): value is EntryRuns & Readonly<Record<string, unknown>> {
-  if (!isPlainObject(value)) return false;
-  const { lastRunAt, totalRunCount } = value;
-  return typeof lastRunAt === 'number' && isDate(lastRunAt) && Number.isInteger(totalRunCount);
-}
-
-/** Returns true if the number is within the range of a JavaScript Date, which ends in the year 275760. */
-function isDate(epochMs: number): boolean {
-  return !Number.isNaN(new Date(epochMs).getTime());
 }

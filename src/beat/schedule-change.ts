@@ -3,7 +3,7 @@
  * so that moving a daily task to an hour that has passed sends it a second time that day.
  */
 import { isPlainObject } from '../util/values/objects.ts';
-import { isPastDeadline } from './run.ts';
+import { isPastDeadline, isTime } from './run.ts';
 import { Crontab } from './schedules/crontab.ts';
 import type { Schedule } from './schedules/schedule.ts';
 
@@ -35,5 +35,5 @@ export function afterChange(schedule: Schedule, change: ScheduleChange | undefin
 export function readChange(value: unknown): ScheduleChange | undefined {
   if (!isPlainObject(value)) return undefined;
   const { at, wasDue } = value;
-  return typeof at === 'number' && !Number.isNaN(new Date(at).getTime()) ? { at, wasDue: wasDue === true } : undefined;
+  return isTime(at) ? { at, wasDue: wasDue === true } : undefined;
 }

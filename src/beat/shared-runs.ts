@@ -16,6 +16,7 @@ import { defineScript } from '../redis/scripting/script.ts';
 import { digestOf } from '../tasks/arguments/key-text.ts';
 import { errorMessage } from '../util/values/error-message.ts';
 import { withSortedKeys } from '../util/values/sorted-keys.ts';
+import { tryOr } from '../util/values/try-or.ts';
 import type { Entry, EntryDefinition, EntryRuns } from './entry.ts';
 import { readReports, type BeatReport } from './reports.ts';
 import type { Run } from './run.ts';
@@ -90,7 +91,7 @@ export class SharedRuns {
       const [redis, key] = [this.#app.broker, this.#keyOf(entry)];
       for (;;) {
         const text = ((await redis.command('GETEX', key, 'EX', KEEP_SECONDS)) as string | null) ?? '';
-        const copy = parse(text);
+        const copy = tryOr(() => readStoredEntry(JSON.parse(text)), undefined);
         const changed = change(copy);
         if (changed === undefined) return copy;
         if (await REPLACE.run(redis, key, text, JSON.stringify(changed))) return undefined;
@@ -108,10 +109,8 @@ export class SharedRuns {
   }
 
   #keyOf(entry: Entry): string {
-    this.#brokerKeys ??= brokerSettings(this.#app.config, 'write').keys;
-    const key = this.#keys.get(entry.name) ?? this.#brokerKeys.beatEntry(identityOf(this.#app, entry));
-    this.#keys.set(entry.name, key);
-    return key;
+    const keys = (this.#brokerKeys ??= brokerSettings(this.#app.config, 'write').keys);
+    return this.#keys.getOrInsertComputed(entry.name, () => keys.beatEntry(identityOf(this.#app, entry)));
   }
 }
 
@@ -123,14 +122,6 @@ function runsOf({ lastRunAt, totalRunCount }: EntryRuns): EntryRuns {
 function isNewer(one: EntryRuns, other: EntryRuns): boolean {
   const hasRun = one.totalRunCount > 0;
   return hasRun === other.totalRunCount > 0 ? one.lastRunAt > other.lastRunAt : hasRun;
-}
-
-function parse(text: string): StoredEntry | undefined {
-  try {
-    return readStoredEntry(JSON.parse(text));
-  } catch {
-    return undefined;
-  }
 }
 
 /**

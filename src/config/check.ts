@@ -6,6 +6,7 @@ import { isSecretName } from '../util/values/secret-names.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { snakeCase } from '../util/values/snake-case.ts';
+import { tryOr } from '../util/values/try-or.ts';
 import { amount, isJsonLike, readLenient, type Kind } from './kinds.ts';
 import type { OptionKinds } from './row.ts';
 import { SETTINGS, type Row, type SettingName } from './table.ts';
@@ -108,11 +109,6 @@ function describe(name: string, value: unknown): string {
   if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`;
   if (typeof value === 'bigint') return `${value}n`;
   if (typeof value === 'number') return String(value);
-  let shown: string;
-  try {
-    shown = JSON.stringify(maskSecrets(value, name));
-  } catch {
-    return 'something that cannot be printed';
-  }
+  const shown = tryOr(() => JSON.stringify(maskSecrets(value, name)), 'something that cannot be printed');
   return shown.length > 100 ? `${shown.slice(0, 100)}...` : shown;
 }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { fileErrorReason } from '../util/system/file-errors.ts';
 import { ConfigError } from '../errors.ts';
 import { withCommand } from '../util/values/command-advice.ts';
+import { tryOr } from '../util/values/try-or.ts';
 import { parseEnvText, type ParsedEnv } from './env-syntax.ts';
 import type { Environment } from './environment.ts';
 import { readText } from './read-text.ts';
@@ -73,24 +74,14 @@ export function envFileReloader(
  * their names, never their values.
  */
 export function unloadedEnvFileWarnings(folder: string, env: Environment): string[] {
-  let unset: string[];
-  try {
-    unset = readEnvFile(join(folder, '.env')).flatMap(([name]) =>
-      CELERIAC_VARIABLE.test(name) && env[name] === undefined ? [name] : [],
-    );
-  } catch {
-    // There is no readable `.env` file, so there is nothing to warn about. The user did not ask to load it, so this is
-    // not an error.
-    return [];
-  }
-  return unset.length === 0
-    ? []
-    : [
-        withCommand(
-          `.env sets ${unset.join(', ')}, but was not read; to use it, name it at the start`,
-          '--env-file .env',
-        ),
-      ];
+  // The user did not ask to load `.env`, so a missing or unreadable file is not an error.
+  const variables = tryOr(() => readEnvFile(join(folder, '.env')), []);
+  const unset = variables
+    .map(([name]) => name)
+    .filter((name) => CELERIAC_VARIABLE.test(name) && env[name] === undefined);
+  if (unset.length === 0) return [];
+  const advice = `.env sets ${unset.join(', ')}, but was not read; to use it, name it at the start`;
+  return [withCommand(advice, '--env-file .env')];
 }
 
 function readEnvFile(file: string): [string, string][] {

@@ -7,6 +7,7 @@
 import { usableCpus } from '../util/system/cpus.ts';
 import { nearestName } from '../util/values/nearest.ts';
 import { isPlainObject } from '../util/values/objects.ts';
+import { tryOr } from '../util/values/try-or.ts';
 import { unquote, parseNumber, parseQuantity } from './env-values.ts';
 import { tryLenientJson } from './lenient-json.ts';
 
@@ -97,11 +98,7 @@ export function count(min = 0, max = Infinity): Kind<number> {
 export const port = count(0, 65_535);
 
 /** Any integer, including negative ones. */
-export const integer: Kind<number> = {
-  check: (value) => (isInteger(value) ? value : undefined),
-  expected: 'a whole number',
-  fromText: parseNumber,
-};
+export const integer: Kind<number> = { ...count(-Infinity), expected: 'a whole number' };
 
 /** A finite, non-negative number. Fractions are allowed. */
 export const amount: Kind<number> = {
@@ -251,10 +248,7 @@ export const anything: Kind<unknown> = {
 
 /** The value type of `task_routes`: any value, with whitespace trimmed from the strings and keys inside it. */
 export const routes: Kind<unknown> = {
-  check: (value) => {
-    const checked = anything.check(value);
-    return checked === undefined ? undefined : trimmed(checked);
-  },
+  check: (value) => trimmed(anything.check(value)),
   expected: anything.expected,
   fromText: parsed,
 };
@@ -285,6 +279,8 @@ function trimmed(value: unknown): unknown {
   const isClean = clean.every(([key, item], at) => key === entries[at]?.[0] && item === entries[at][1]);
   return isClean ? value : Object.fromEntries(clean);
 }
+
+const isTimeZone = (name: string): boolean => tryOr(() => new Temporal.ZonedDateTime(0n, name), null) !== null;
 
 /** An IANA time zone. */
 export const zone: Kind<string> = {
@@ -334,13 +330,4 @@ export function nullable<T>(kind: Kind<T>): Kind<T | null> {
     ...(kind.nearest === undefined ? {} : { nearest: kind.nearest }),
     fromText: (given) => (/^(none|null)?$/i.test(given.trim()) ? null : kind.fromText(given)),
   };
-}
-
-function isTimeZone(name: string): boolean {
-  try {
-    new Temporal.ZonedDateTime(0n, name);
-    return true;
-  } catch {
-    return false;
-  }
 }

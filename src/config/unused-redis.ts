@@ -1,5 +1,5 @@
 /** Detects settings that name a broker on this machine, although REDIS_URL or its like name another Redis. */
-import { ConfigError } from '../errors.ts';
+import { tryOr } from '../util/values/try-or.ts';
 import { isSetByApp, settingWithOrigin, type Config } from './config.ts';
 import { namedRedis } from './fallbacks.ts';
 import { camelCase, environmentVariable } from './table.ts';
@@ -13,23 +13,14 @@ type BrokerUrlName = 'broker_url' | 'broker_read_url' | 'broker_write_url';
 export function unusedRedisAdvice(config: Config, name: BrokerUrlName): string | undefined {
   const port = localPort(config[camelCase(name) as keyof Config]);
   if (port === undefined || !isSetByApp(config, name)) return undefined;
-  const other = otherRedis();
+  // The variables may be invalid here, because they are meant for another library, which reads them differently.
+  const other = tryOr(() => namedRedis(process.env), null);
   if (other === null || localPort(other) === port) return undefined;
   const source = process.env['REDIS_URL'] ? 'REDIS_URL' : 'REDIS_HOST or its like';
   return (
     `${source} names another Redis, but ${settingWithOrigin(config, name)} takes precedence. ` +
     `To override it, set ${environmentVariable(name)}, and CELERY_RESULT_BACKEND for results`
   );
-}
-
-function otherRedis(): string | null {
-  try {
-    return namedRedis(process.env);
-  } catch (error) {
-    // The variables may be meant for another library, which reads them differently.
-    if (error instanceof ConfigError) return null;
-    throw error;
-  }
 }
 
 /** Returns the port of a Redis URL that names this machine, and undefined for any other value. */

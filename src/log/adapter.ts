@@ -24,3 +24,9 @@ export function createLogMethods(write: Write): Pick<Logger, LogMethod> {
     critical: methodOf('critical'),
   };
 }
+
+export function hasMethods(value: unknown, names: readonly string[]): value is Readonly<Record<string, unknown>> {
+  return (
+    typeof value === 'object' && value !== null && names.every((name) => typeof Reflect.get(value, name) === 'function')
+  );
+}

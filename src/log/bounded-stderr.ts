@@ -4,7 +4,7 @@
  * before exit, because `process.exit()` does not wait for pending writes.
  */
 import { Writable } from 'node:stream';
-import { setTimeout } from '../util/async/timers.ts';
+import { withTimeout } from '../util/async/with-timeout.ts';
 
 /** Default buffer size, enough for a few minutes of logging under load. */
 const MAX_BUFFERED_BYTES = 8 * 1024 * 1024;
@@ -69,9 +69,7 @@ export class BoundedStderr extends Writable {
     let before: number;
     do {
       before = this.#written;
-      let timer: NodeJS.Timeout | undefined;
-      await Promise.race([finished, new Promise<void>((resolve) => (timer = setTimeout(resolve, stallTimeoutMs)))]);
-      clearTimeout(timer);
+      await withTimeout(stallTimeoutMs, finished);
     } while (!this.writableFinished && this.#written > before);
   }
 }

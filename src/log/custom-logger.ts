@@ -1,6 +1,6 @@
 /** A logger that an application can supply: a winston logger, a pino logger, or any object that implements `Logger`. */
 import type { Logger } from '../log.ts';
-import { createLogMethods } from './adapter.ts';
+import { createLogMethods, hasMethods } from './adapter.ts';
 import { IS_BUILT_IN, readFields, taskFieldsIn, withoutClashes } from './normalize-args.ts';
 import { fromPino, isPino, type PinoLogger } from './pino.ts';
 import { fromWinston, isWinston, type WinstonLogger } from './winston.ts';
@@ -26,14 +26,6 @@ function masking(logger: Logger, own: readonly string[] = []): Logger {
 }
 
 export function isCustomLogger(value: unknown): value is CustomLogger {
-  return isWinston(value) || isPino(value) || isLogger(value);
-}
-
-function isLogger(value: unknown): value is Logger {
   const methods = ['debug', 'info', 'warn', 'error', 'critical', 'child', 'isEnabled'];
-  return (
-    typeof value === 'object' &&
-    value !== null &&
-    methods.every((method) => typeof (value as Record<string, unknown>)[method] === 'function')
-  );
+  return isWinston(value) || isPino(value) || hasMethods(value, methods);
 }

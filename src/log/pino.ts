@@ -1,6 +1,6 @@
 /** Adapts a pino logger to celeriac's Logger interface. winston.ts does the same for winston. */
 import type { Logger } from '../log.ts';
-import { createLogMethods } from './adapter.ts';
+import { createLogMethods, hasMethods } from './adapter.ts';
 import { DESCRIBED_ERROR, readFields, taskFieldsIn, withoutClashes } from './normalize-args.ts';
 import type { LogMethod } from './levels.ts';
 
@@ -26,14 +26,11 @@ export interface PinoLogger {
   flush?(done: (error?: Error) => void): void;
 }
 
-const METHODS = ['debug', 'info', 'warn', 'error', 'fatal', 'child', 'isLevelEnabled'] as const;
-
 /** The names that pino writes itself. Its option `messageKey` is often set to `message`. */
 const OWN_NAMES = ['level', 'time', 'pid', 'hostname', 'msg', 'message'];
 
 export function isPino(value: unknown): value is PinoLogger {
-  if (typeof value !== 'object' || value === null) return false;
-  return METHODS.every((method) => typeof (value as Record<string, unknown>)[method] === 'function');
+  return hasMethods(value, ['debug', 'info', 'warn', 'error', 'fatal', 'child', 'isLevelEnabled']);
 }
 
 export function fromPino(pino: PinoLogger, own = OWN_NAMES): Logger {

@@ -4,7 +4,7 @@
  */
 import type { Logger } from '../log.ts';
 import { innerErrors } from '../util/values/inner-errors.ts';
-import { createLogMethods } from './adapter.ts';
+import { createLogMethods, hasMethods } from './adapter.ts';
 import type { LogMethod } from './levels.ts';
 import { readFields, taskFieldsIn, withoutClashes } from './normalize-args.ts';
 
@@ -35,9 +35,7 @@ const NAMES: Readonly<Record<LogMethod, readonly string[]>> = {
 const OWN_NAMES = ['level', 'message', 'timestamp'];
 
 export function isWinston(value: unknown): value is WinstonLogger {
-  if (typeof value !== 'object' || value === null) return false;
-  const { levels, log, child, isLevelEnabled } = value as Record<string, unknown>;
-  return typeof levels === 'object' && [log, child, isLevelEnabled].every((method) => typeof method === 'function');
+  return hasMethods(value, ['log', 'child', 'isLevelEnabled']) && typeof value['levels'] === 'object';
 }
 
 export function fromWinston(winston: WinstonLogger, own = OWN_NAMES): Logger {

@@ -7,6 +7,7 @@ import { ConfigError, DecodeError } from '../../errors.ts';
 import { dumps, EncodedJson, loads } from '../../protocol/serializers/json.ts';
 import { floatRepr } from '../../protocol/values/python-number.ts';
 import { fromWireOptions, toWireOptions } from '../../tasks/options/send-options.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 import type { EntryDefinition } from '../entry.ts';
 import { hasLastDay } from '../schedules/crontab-fields.ts';
 import { Crontab } from '../schedules/crontab.ts';
@@ -103,13 +104,8 @@ export function writeChange(change: ScheduleChange, lastRunAt: number | null): s
 
 /** Returns the stored change, unless it is invalid, or a beat that does not remove it has recorded a run since. */
 export function currentChange(text: Buffer | null, lastRunAt: number | null): ScheduleChange | undefined {
-  if (text === null) return undefined;
-  try {
-    const stored = JSON.parse(text.toString()) as { lastRunAt: unknown };
-    return stored.lastRunAt === lastRunAt ? readChange(stored) : undefined;
-  } catch {
-    return undefined;
-  }
+  const stored = text && tryOr(() => JSON.parse(text.toString()) as { lastRunAt: unknown } | null, null);
+  return stored?.lastRunAt === lastRunAt ? readChange(stored) : undefined;
 }
 
 type TimedEntry = Omit<RedBeatEntry, 'schedule'> & { readonly schedule: Pick<Schedule, 'isDue'> };

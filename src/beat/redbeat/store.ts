@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { IllegalStateError } from '../../errors.ts';
 import type { RedisCommand, RedisPort } from '../../redis/base/port.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 import type { Schedule, ScheduleContext } from '../schedules/schedule.ts';
 import { scheduleBaseTime } from '../clock-jumps.ts';
 import { afterChange, isChangedCrontab, type ScheduleChange } from '../schedule-change.ts';
@@ -120,7 +121,7 @@ export class RedBeatStore {
   /** Returns the change that applies to an entry once it is saved with `schedule`: a new one, or the stored one. */
   #changeOf(before: StoredFields, runs: RedBeatRuns, schedule: Schedule, now: number): ScheduleChange | undefined {
     const change = currentChange(before.change, runs.lastRunAt);
-    const previous = trySchedule(before.definition);
+    const previous = trySchedule(before.definition?.toString() ?? null);
     if (previous === null || !isChangedCrontab(previous, schedule)) return change;
     return { at: now, wasDue: isScheduleDue(afterChange(previous, change), runs, now, this.#context).isDue };
   }
@@ -241,14 +242,11 @@ export class RedBeatStore {
    */
   #correctedScore([definition, meta]: readonly (string | null)[], now: number): number | null {
     const lastRunAt = tryReadMeta(meta ?? null)?.lastRunAt ?? null;
-    if (lastRunAt === null || lastRunAt <= now || !definition) return null;
-    try {
-      const { schedule } = readDefinition(definition);
-      const since = scheduleBaseTime(schedule, lastRunAt, now, this.#context);
-      return since === lastRunAt ? null : scoreOf(schedule, { lastRunAt: since, zone: null }, now, this.#context);
-    } catch {
-      return null;
-    }
+    if (lastRunAt === null || lastRunAt <= now) return null;
+    const schedule = trySchedule(definition ?? null);
+    if (schedule === null) return null;
+    const since = tryOr(() => scheduleBaseTime(schedule, lastRunAt, now, this.#context), lastRunAt);
+    return since === lastRunAt ? null : scoreOf(schedule, { lastRunAt: since, zone: null }, now, this.#context);
   }
 
   /** Builds the update that records a run at `lastRunAt`: the new `meta` and the new score. */
@@ -280,20 +278,11 @@ export function readEntry({ definition, meta }: RawEntry): RedBeatEntry {
 }
 
 /** Returns the schedule of a stored definition, or null if that is missing or invalid. */
-function trySchedule(definition: Buffer | null): Schedule | null {
-  try {
-    return definition && readDefinition(definition.toString()).schedule;
-  } catch {
-    return null;
-  }
+function trySchedule(text: string | null): Schedule | null {
+  return text === null ? null : tryOr(() => readDefinition(text).schedule, null);
 }
 
 /** Parses the `meta` field. Returns null if it is missing or invalid. */
 function tryReadMeta(text: string | null): RedBeatRuns | null {
-  if (text === null) return null;
-  try {
-    return readMeta(text);
-  } catch {
-    return null;
-  }
+  return text === null ? null : tryOr(() => readMeta(text), null);
 }

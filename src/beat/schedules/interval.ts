@@ -1,5 +1,6 @@
 /** Schedules that run at a fixed interval. Counterpart: schedule of celery/schedules.py, 5.7.0. */
 import { ConfigError } from '../../errors.ts';
+import { humanDuration } from '../../log/celery-log-lines.ts';
 import { shareType } from '../../util/values/share-type.ts';
 import type { Due, Schedule, ScheduleContext } from './schedule.ts';
 import { DAY, HOUR, instantOf, instantsOf, MINUTE, wallTimeAt } from '../../protocol/values/wall-clock.ts';
@@ -34,12 +35,7 @@ export function intervalSeconds<Value>(value: Value, what = 'an interval'): Excl
 /** Maximum interval, about 3,000 years. Adding it to the last run time still gives a valid Date. */
 const MAX_SECONDS = 1e11;
 
-const UNITS = [
-  ['day', DAY],
-  ['hour', HOUR],
-  ['minute', MINUTE],
-  ['second', 1000],
-] as const;
+const UNITS = [DAY, HOUR, MINUTE, 1000];
 
 export class Interval implements Schedule {
   readonly #seconds: number;
@@ -64,7 +60,7 @@ export class Interval implements Schedule {
   #next(instant: number, zone: string): number {
     const length = this.#seconds * 1000;
     const end = instant + length;
-    const unit = UNITS.find(([, size]) => length >= size)?.[1];
+    const unit = UNITS.find((size) => length >= size);
     if (!this.#isRelative || unit === undefined) return end;
     const down = (time: number): number => Math.floor(time / unit) * unit;
     // Add the interval to the local time and round down to local midnight. Adding it to the Unix time would be off by
@@ -84,11 +80,7 @@ export class Interval implements Schedule {
   }
 
   toString(): string {
-    const seconds = Number(this.#seconds.toFixed(2));
-    const unit = UNITS.find(([, size]) => seconds * 1000 >= size);
-    if (unit === undefined) return '<freq: now>';
-    const amount = (seconds * 1000) / unit[1];
-    return `<freq: ${amount.toFixed(2)} ${unit[0]}${amount === 1 ? '' : 's'}>`;
+    return `<freq: ${humanDuration(this.#seconds)}>`;
   }
 }
 

@@ -10,15 +10,10 @@ const running = new Map<number, { readonly timer: NodeJS.Timeout; readonly callb
  * Calls a function every `ms` milliseconds, without keeping the process alive. Returns a function that stops the calls.
  */
 export function sharedInterval(callback: () => void, ms: number): () => void {
-  let shared = running.get(ms);
-  if (shared === undefined) {
-    const callbacks = new Set<() => void>();
-    const timer = setInterval(() => callbacks.forEach((each) => each()), ms);
-    timer.unref();
-    shared = { timer, callbacks };
-    running.set(ms, shared);
-  }
-  const { timer, callbacks } = shared;
+  const { timer, callbacks } = running.getOrInsertComputed(ms, () => {
+    const all = new Set<() => void>();
+    return { timer: setInterval(() => all.forEach((each) => each()), ms).unref(), callbacks: all };
+  });
   callbacks.add(callback);
   return () => {
     if (!callbacks.delete(callback) || callbacks.size > 0) return;

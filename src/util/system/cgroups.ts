@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path/posix';
+import { tryOr } from '../values/try-or.ts';
 
 const CGROUPS = '/sys/fs/cgroup';
 
@@ -47,10 +48,4 @@ function withAncestors(path: string): string[] {
   return whole === '/' ? ['/'] : [whole, ...withAncestors(dirname(whole))];
 }
 
-function readText(path: string): string | null {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return null;
-  }
-}
+const readText: ReadText = (path) => tryOr(() => readFileSync(path, 'utf8'), null);

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { ConfigError } from '../../errors.ts';
+import { tryOr } from '../values/try-or.ts';
 
 const REASONS: Readonly<Record<string, string>> = {
   EISDIR: 'it is a folder, not a file',
@@ -28,14 +29,9 @@ export function fileErrorReason(error: unknown): string {
  * @throws ConfigError if the file is UTF-16.
  */
 export function rejectUtf16(file: string): void {
-  let start: Buffer;
-  try {
-    start = readFileSync(file).subarray(0, 4);
-  } catch {
-    // The file is unreadable, so its encoding is not the problem. The caller reports its own error.
-    return;
-  }
+  // If the file is unreadable, its encoding is not the problem. The caller reports its own error.
+  const start = tryOr(() => readFileSync(file).subarray(0, 4), undefined);
   // With or without a byte order mark, UTF-16 has a zero byte in its first ASCII character.
-  if (start.includes(0))
+  if (start?.includes(0) === true)
     throw new ConfigError(`${file} is UTF-16, which Node.js does not read; save the file as UTF-8`);
 }

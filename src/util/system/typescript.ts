@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { tryOr } from '../values/try-or.ts';
 
 const isTypeScript = (file: string): boolean => /\.[mc]?ts$/u.test(file);
 
@@ -86,18 +87,10 @@ export const namesTsx = (folder: string): boolean =>
 /** Returns the texts of the files with this name in and above a folder. */
 function readAbove(folder: string, name: string): string[] {
   const above = folder === dirname(folder) ? [] : readAbove(dirname(folder), name);
-  try {
-    return [readFileSync(join(folder, name), 'utf8'), ...above];
-  } catch {
-    return above;
-  }
+  return tryOr(() => [readFileSync(join(folder, name), 'utf8'), ...above], above);
 }
 
 /** Resolves tsx from the module, so that the project's own version applies. */
 function find(loader: string, file: string): string | null {
-  try {
-    return namesTsx(dirname(file)) ? createRequire(file).resolve(loader) : null;
-  } catch {
-    return null;
-  }
+  return tryOr(() => (namesTsx(dirname(file)) ? createRequire(file).resolve(loader) : null), null);
 }

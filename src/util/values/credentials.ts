@@ -7,6 +7,7 @@ import { globalSingleton } from './global-singleton.ts';
 import { ownData, withoutRequest } from './http-request.ts';
 import { STARS, textWithoutCredentials } from './masked-text.ts';
 import { isCredentialName, type SecretNames } from './secret-names.ts';
+import { tryOr } from './try-or.ts';
 
 type Entry = readonly [key: unknown, value: unknown];
 
@@ -37,13 +38,7 @@ function maskedString(text: string): string {
   return data === undefined ? masked : JSON.stringify(maskedTree(data));
 }
 
-function parsedJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-}
+const parsedJson = (text: string): unknown => tryOr(() => JSON.parse(text) as unknown, undefined);
 
 function maskedTree(root: unknown): unknown {
   const copies = new Map<object, unknown>();
@@ -111,13 +106,7 @@ const isEnumerable = (holder: object, key: PropertyKey): boolean =>
   Object.prototype.propertyIsEnumerable.call(holder, key);
 
 function entriesOf(holder: object, keys: readonly PropertyKey[]): Entry[] {
-  return keys.map((key) => {
-    try {
-      return [key, Reflect.get(holder, key)];
-    } catch {
-      return [key, UNPRINTABLE];
-    }
-  });
+  return keys.map((key) => [key, tryOr(() => Reflect.get(holder, key) as unknown, UNPRINTABLE)]);
 }
 
 /** Returns undefined if no value has changed. */
