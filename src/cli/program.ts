@@ -4,9 +4,9 @@
  */
 import { resolve } from 'node:path';
 import { Command } from 'commander';
-import { fileErrorReason } from '../util/system/file-errors.ts';
 import type { GlobalOptions } from './base/app-option.ts';
-import { CommandError, EX_OK, EX_USAGE } from './base/exit-codes.ts';
+import { EX_OK, EX_USAGE } from './base/exit-codes.ts';
+import { fileError } from './base/file-error.ts';
 import { hintFor } from './base/hints.ts';
 import { stopWithParent } from './process/reload-child.ts';
 import { respawnReason } from './process/respawn.ts';
@@ -80,9 +80,7 @@ function changeDirectory(folder: string | undefined): void {
   try {
     process.chdir(folder);
   } catch (cause) {
-    throw new CommandError(EX_USAGE, `Error: --workdir: cannot change to ${folder}: ${fileErrorReason(cause)}`, {
-      cause,
-    });
+    throw fileError(EX_USAGE, `--workdir: cannot change to ${folder}`, cause);
   }
 }
 

@@ -2,10 +2,9 @@
  * Chooses the options with which a task of celery-batches behaves after its move as it did before. That package replaces
  * Celery's strategy, so it applies no time limit or rate limit, and acknowledges a call only when its batch starts.
  */
+import type { Options } from '../../config/kinds.ts';
 import { camelCase } from '../../config/table.ts';
 import type { PythonTask } from './python-app.ts';
-
-type Options = Readonly<Record<string, unknown>>;
 
 /** Each limit's option, and the setting that is its default. */
 const LIMITS = {

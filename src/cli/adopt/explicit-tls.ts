@@ -2,11 +2,10 @@
  * Spells out the broker's `ssl_cert_reqs: None`. It turns the certificate check off in redis-py, whereas celeriac takes
  * null for the default, and checks. Celery refuses None for the result backend.
  */
+import type { Options } from '../../config/kinds.ts';
 import { environmentVariable } from '../../config/table.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { Adoption } from './settings.ts';
-
-type Options = Adoption['settings'];
 
 const SETTING = 'broker_use_ssl';
 

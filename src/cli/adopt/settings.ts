@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Routes } from '../../client/routes.ts';
 import { checkSetting, isDefault } from '../../config/check.ts';
-import { concurrency, readLenient } from '../../config/kinds.ts';
+import { concurrency, readLenient, type Options } from '../../config/kinds.ts';
 import type { Row } from '../../config/row.ts';
 import { camelCase, environmentVariable, SETTINGS, type SettingName } from '../../config/table.ts';
 import { ConfigError } from '../../errors.ts';
@@ -17,8 +17,6 @@ import { pythonObjectsIn, type Finding, type PythonApp, type PythonTask } from '
 import { examineServers } from './servers.ts';
 import { effectiveSettings, uncallableTasks } from './versions.ts';
 import { TASK_OPTIONS } from '../../app/app.ts';
-
-type Options = Readonly<Record<string, unknown>>;
 
 export interface Adoption {
   readonly name: string;

@@ -2,10 +2,9 @@
  * Sorts what has no meaningful order in a Python app. An app that builds a dict from a set, or from its plugins, has
  * another order at each start, which must not count as a change.
  */
+import type { Options } from '../../config/kinds.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { Adoption } from './settings.ts';
-
-type Options = Readonly<Record<string, unknown>>;
 
 /** The settings and task options whose lists are sets. */
 const SETS = /^(?:(?:result_)?accept_content|(?:dont_)?autoretry_for|throws|keys)$/u;

@@ -91,23 +91,14 @@ export function remoteTasksModule(described: readonly PythonTask[], appFile: str
 export function exportNames(tasks: readonly PythonTask[]): Map<string, string> {
   const suffixName = (name: string, parts: number): string =>
     identifier(name.split('.').slice(-parts).join('_'), 'Task');
-  // Caches how many tasks have each suffix, keyed by the suffix's number of parts.
-  const counts = new Map<number, Map<string, number>>();
-  const countsFor = (parts: number): Map<string, number> => {
-    const known = counts.get(parts);
-    if (known !== undefined) return known;
-    const bySuffix = new Map<string, number>();
-    for (const { name } of tasks) {
-      const suffix = suffixName(name, parts);
-      bySuffix.set(suffix, (bySuffix.get(suffix) ?? 0) + 1);
-    }
-    counts.set(parts, bySuffix);
-    return bySuffix;
-  };
+  // Caches the tasks that have each suffix, keyed by the suffix's number of parts.
+  const groups = new Map<number, Map<string, PythonTask[]>>();
+  const bySuffix = (parts: number): Map<string, PythonTask[]> =>
+    groups.getOrInsertComputed(parts, () => Map.groupBy(tasks, ({ name }) => suffixName(name, parts)));
   const names = new Map<string, string>();
   const used = new Set<string>();
   for (const { name } of tasks) {
-    const isAmbiguous = (parts: number): boolean => countsFor(parts).get(suffixName(name, parts)) !== 1;
+    const isAmbiguous = (parts: number): boolean => bySuffix(parts).get(suffixName(name, parts))?.length !== 1;
     let parts = 1;
     while (parts < name.split('.').length && isAmbiguous(parts)) parts += 1;
     names.set(name, unusedName(suffixName(name, parts), used));

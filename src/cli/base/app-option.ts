@@ -8,6 +8,7 @@ import type { Celeriac } from '../../app/app.ts';
 import { hasFallbackBroker, type Settings } from '../../config/config.ts';
 import { DEFAULT_BROKER } from '../../config/fallbacks.ts';
 import { CIRCLE_ADVICE, findApp } from '../../tasks/loader.ts';
+import { definedOnly } from '../../util/values/defined-only.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { maskUrl } from '../../util/values/masked-url.ts';
 import { CommandError, EX_USAGE } from './exit-codes.ts';
@@ -68,11 +69,7 @@ export async function loadCommandApp(
     spec: spec ?? null,
     cwd: process.cwd(),
     config: options.config,
-    cli: {
-      ...cli,
-      ...(options.broker === undefined ? {} : { broker_url: options.broker }),
-      ...(options.resultBackend === undefined ? {} : { result_backend: options.resultBackend }),
-    },
+    cli: { ...cli, ...definedOnly({ broker_url: options.broker, result_backend: options.resultBackend }) },
   };
   const opened = await open(source);
   // Without `-A`, `--broker` or a broker URL in the environment, the command would connect to the default Redis on
@@ -124,10 +121,9 @@ async function open(source: AppSource): Promise<CommandApp> {
 
 async function opened(source: AppSource): Promise<SourcedApp> {
   // An import cycle with a top-level await never finishes. Node.js would then exit without saying why.
-  let onIdle: () => void = () => undefined;
-  const stuck = new Promise<never>((_resolve, reject) => {
-    onIdle = () => reject(new Error(`a top-level await in ${source.spec} or its imports never ends. ${CIRCLE_ADVICE}`));
-  });
+  const { promise: stuck, reject } = Promise.withResolvers<never>();
+  const onIdle = (): void =>
+    reject(new Error(`a top-level await in ${source.spec} or its imports never ends. ${CIRCLE_ADVICE}`));
   process.once('beforeExit', onIdle);
   try {
     return await Promise.race([openApp(source), stuck]);

@@ -1,6 +1,7 @@
 /** Finds the package manager of a project, so that `celeriac init` writes and suggests its commands. */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { tryOr } from '../../util/values/try-or.ts';
 
 export interface PackageManager {
   /** The command, such as `pnpm`. */
@@ -50,13 +51,7 @@ export function findPackageManager(projectDir: string, userAgent = ''): PackageM
   return describe(running, runningVersion);
 }
 
-function read(folder: string, name: string): string {
-  try {
-    return readFileSync(join(folder, name), 'utf8');
-  } catch {
-    return '';
-  }
-}
+const read = (folder: string, name: string): string => tryOr(() => readFileSync(join(folder, name), 'utf8'), '');
 
 function describe(name: string, version: string | undefined): PackageManager {
   const usual = { name, add: `${name} add`, run: name, hasExec: true };

@@ -6,6 +6,10 @@ import { printableLines } from '../../log/celery-log-lines.ts';
 import { pyStr } from '../../protocol/exceptions.ts';
 import { jsonText as plainJson } from '../../util/values/json-text.ts';
 
+export interface JsonFlag {
+  readonly json?: boolean;
+}
+
 /** Prints to stdout. Control characters are escaped, so that the terminal does not interpret them. */
 export function print(text: string): void {
   printStyled(printableLines(text));

@@ -1,5 +1,5 @@
 /** `celeriac beat`: sends periodic tasks. Celery: celery/bin/beat.py and celery/apps/beat.py, 5.6.3. */
-import { Command, Option } from 'commander';
+import { Command } from 'commander';
 import { beatNodename } from '../../beat/remote-control.ts';
 import { createScheduler } from '../../beat/schedulers.ts';
 import type { Scheduler } from '../../beat/scheduler.ts';
@@ -54,20 +54,17 @@ export function beatCommand(): Command {
       '\nTERM, Ctrl+C or HUP stops beat. After a restart, it sends each missed task once.' +
         '\n\nExamples:\n  $ celeriac -A ./tasks.mjs beat -l info -s /var/lib/shop/beat-schedule\n',
     )
-    .action(async (settings: string[], _parsed: BeatFlags, self: Command) => runBeat(settings, self));
-  command.optionsGroup('Beat Options:');
-  for (const option of [
-    new Option('--detach', 'run in the background'),
-    new Option('-s, --schedule <path>', 'file that stores the last run times (default: celerybeat-schedule)'),
-    new Option('-S, --scheduler <name>', 'the scheduler (docs/write/beat.md)'),
-    new Option('--max-interval <seconds>', 'maximum time between schedule checks').argParser(seconds),
-    new Option('--enable-remote-control', 'reply to `celery inspect ping`, for health checks'),
-    new Option('--no-enable-remote-control', 'do not reply, even if a setting enables it'),
-    new Option('-n, --hostname <name>', 'node name for these replies (default: celerybeat@%h)'),
-    levelOption('warning'),
-  ])
-    command.addOption(option);
-  command.optionsGroup('Daemonization Options:');
+    .action(async (settings: string[], _parsed: BeatFlags, self: Command) => runBeat(settings, self))
+    .optionsGroup('Beat Options:')
+    .option('--detach', 'run in the background')
+    .option('-s, --schedule <path>', 'file that stores the last run times (default: celerybeat-schedule)')
+    .option('-S, --scheduler <name>', 'the scheduler (docs/write/beat.md)')
+    .option('--max-interval <seconds>', 'maximum time between schedule checks', seconds)
+    .option('--enable-remote-control', 'reply to `celery inspect ping`, for health checks')
+    .option('--no-enable-remote-control', 'do not reply, even if a setting enables it')
+    .option('-n, --hostname <name>', 'node name for these replies (default: celerybeat@%h)')
+    .addOption(levelOption('warning'))
+    .optionsGroup('Daemonization Options:');
   for (const option of daemonOptions()) command.addOption(option);
   return command;
 }

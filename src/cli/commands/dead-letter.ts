@@ -11,16 +11,13 @@ import { dumps } from '../../protocol/serializers/json.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 import { confirm } from '../base/confirm.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { filterText, wholeNumber } from '../base/options.ts';
 import { readAnyBody } from '../base/message-body.ts';
-import { printableJson, print, printJson, warn } from '../base/printing.ts';
+import { print, printableJson, printJson, warn, type JsonFlag } from '../base/printing.ts';
 import { withApp } from './with-app.ts';
-
-interface JsonFlag {
-  readonly json?: boolean;
-}
 
 interface ListFlags extends JsonFlag {
   readonly limit: number;
@@ -225,14 +222,10 @@ async function describe(letter: DeadLetter, maxBytes: number): Promise<string[]>
     `task: ${formatTask(letter)}`,
     `size: ${letter.message.length}b`,
   ];
-  let envelope: Envelope;
-  try {
-    envelope = decodeEnvelope(letter.message.toString());
-  } catch {
-    // The message is not a valid kombu JSON envelope, so it has no headers or body to show. Print its raw bytes
-    // instead. The `reason` line above already says what is wrong with it.
-    return [...lines, `message: ${formatBytes(letter.message)}`].map(printable);
-  }
+  const envelope = tryOr(() => decodeEnvelope(letter.message.toString()), null);
+  // A message that is not a valid kombu JSON envelope has no headers or body to show. Print its raw bytes instead. The
+  // `reason` line above already says what is wrong with it.
+  if (envelope === null) return [...lines, `message: ${formatBytes(letter.message)}`].map(printable);
   lines.push(
     `content type: ${envelope.contentType ?? '-'}`,
     `headers: ${dumps(envelope.headers)}`,
@@ -246,16 +239,8 @@ async function formatBody(envelope: Envelope, maxBytes: number): Promise<string>
   try {
     return truncate(pyRepr(await readAnyBody(envelope, maxBytes)));
   } catch (error) {
-    const reason = errorMessage(error);
-    return `${formatRawBody(envelope)} (${reason})`;
-  }
-}
-
-function formatRawBody(envelope: Envelope): string {
-  try {
-    return formatBytes(bodyBytes(envelope));
-  } catch {
-    return formatBytes(Buffer.from(envelope.body));
+    const bytes = tryOr(() => bodyBytes(envelope), null) ?? Buffer.from(envelope.body);
+    return `${formatBytes(bytes)} (${errorMessage(error)})`;
   }
 }
 

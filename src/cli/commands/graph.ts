@@ -6,7 +6,6 @@
  */
 import { Command, Option } from 'commander';
 import { readFileSync } from 'node:fs';
-import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { signature } from '../../canvas/canvas.ts';
 import { canvasGraph, canvasTree } from '../../canvas/graph.ts';
 import { decodeText } from '../../config/read-text.ts';
@@ -16,6 +15,7 @@ import { resultGraph } from '../../results/graph.ts';
 import { treeLines, type Graph, type TreeNode } from '../../util/values/graph.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
+import { fileError } from '../base/file-error.ts';
 import { print } from '../base/printing.ts';
 
 interface GraphFlags {
@@ -68,7 +68,7 @@ function readInput(file: string): string {
   try {
     bytes = readFileSync(file === '-' ? 0 : file);
   } catch (cause) {
-    throw new CommandError(EX_FAILURE, `Error: cannot read ${file}: ${fileErrorReason(cause)}`, { cause });
+    throw fileError(EX_FAILURE, `cannot read ${file}`, cause);
   }
   const text = decodeText(bytes);
   if (typeof text === 'string') return text;

@@ -6,12 +6,12 @@ import { Command } from 'commander';
 import { once } from 'node:events';
 import { createReadStream, type ReadStream } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
-import { fileErrorReason } from '../../util/system/file-errors.ts';
 import { InputError } from '../../errors.ts';
 import { JOBS_AT_ONCE, positionOf, type ArchivePosition, type JobArchive } from '../../manager/archive.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import type { GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_CANTCREAT, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
+import { fileError } from '../base/file-error.ts';
 import { print, warn } from '../base/printing.ts';
 import { textLines } from '../base/text-lines.ts';
 import { withJobs } from './with-jobs.ts';
@@ -91,7 +91,7 @@ async function openOutput(path: string): Promise<FileHandle> {
   try {
     return await open(path, 'a+', 0o600);
   } catch (cause) {
-    throw new CommandError(EX_CANTCREAT, `Error: cannot write ${path}: ${fileErrorReason(cause)}`, { cause });
+    throw fileError(EX_CANTCREAT, `cannot write ${path}`, cause);
   }
 }
 
@@ -105,7 +105,7 @@ async function openInput(path: string): Promise<ReadStream> {
     await once(stream, 'readable');
     return stream;
   } catch (cause) {
-    throw new CommandError(EX_FAILURE, `Error: cannot read ${path}: ${fileErrorReason(cause)}`, { cause });
+    throw fileError(EX_FAILURE, `cannot read ${path}`, cause);
   }
 }
 

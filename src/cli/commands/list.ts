@@ -4,11 +4,7 @@ import { Bindings, parseBinding } from '../../broker/routing/bindings.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { loadCommandApp } from '../base/app-option.ts';
 import { withBroker } from '../base/broker.ts';
-import { print, printJson } from '../base/printing.ts';
-
-interface JsonFlags {
-  readonly json?: boolean;
-}
+import { print, printJson, type JsonFlag } from '../base/printing.ts';
 
 interface Row {
   readonly queue: string;
@@ -23,7 +19,7 @@ export function listCommand(): Command {
     .description('Show which queues are bound to the exchanges of the app.')
     .option('--json', 'print {"bindings": [{"queue", "exchange", "routing_key"}]}')
     .addHelpText('after', EXAMPLE)
-    .action(async ({ json }: JsonFlags, command: Command) => {
+    .action(async ({ json }: JsonFlag, command: Command) => {
       const rows = await readBindings(command);
       if (json === true) {
         printJson({ bindings: rows });

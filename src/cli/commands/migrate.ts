@@ -9,6 +9,7 @@ import { printable } from '../../log/celery-log-lines.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import { anonNodename } from '../../protocol/nodename.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
+import { isObjectNotArray } from '../../util/values/objects.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import { loadCommandApp, type GlobalOptions } from '../base/app-option.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
@@ -122,13 +123,7 @@ async function isOneOf(names: readonly string[], envelope: Envelope, maxBytes: n
   if (typeof task === 'string') return names.includes(task);
   // In message protocol 1, the task name is in the body instead of the headers.
   const body = await readAnyBody(envelope, maxBytes).catch(() => null);
-  return (
-    typeof body === 'object' &&
-    body !== null &&
-    'task' in body &&
-    typeof body.task === 'string' &&
-    names.includes(body.task)
-  );
+  return isObjectNotArray(body) && typeof body['task'] === 'string' && names.includes(body['task']);
 }
 
 async function formatBody(envelope: Envelope, maxBytes: number): Promise<string> {

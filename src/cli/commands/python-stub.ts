@@ -5,11 +5,11 @@
  */
 import { writeFileSync } from 'node:fs';
 import { Command } from 'commander';
-import { fileErrorReason } from '../../util/system/file-errors.ts';
 import type { Celeriac } from '../../app/app.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { loadCommandApp } from '../base/app-option.ts';
-import { CommandError, EX_CANTCREAT } from '../base/exit-codes.ts';
+import { EX_CANTCREAT } from '../base/exit-codes.ts';
+import { fileError } from '../base/file-error.ts';
 import { print, printJson } from '../base/printing.ts';
 import { isBuiltinTask } from '../../protocol/builtin-tasks.ts';
 
@@ -101,6 +101,6 @@ function write(file: string, text: string): void {
   try {
     writeFileSync(file, text);
   } catch (cause) {
-    throw new CommandError(EX_CANTCREAT, `Error: cannot write ${file}: ${fileErrorReason(cause)}`, { cause });
+    throw fileError(EX_CANTCREAT, `cannot write ${file}`, cause);
   }
 }

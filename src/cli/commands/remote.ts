@@ -208,17 +208,6 @@ function readArguments(info: CommandInfo, given: readonly string[], command: Com
   return values;
 }
 
-const BOOLEAN_WORDS: Readonly<Record<string, boolean>> = {
-  true: true,
-  yes: true,
-  '1': true,
-  on: true,
-  false: false,
-  no: false,
-  '0': false,
-  off: false,
-};
-
 const PARSERS = {
   str: (text: string): unknown => text,
   int: (text: string): unknown => {
@@ -231,9 +220,9 @@ const PARSERS = {
     return value;
   },
   bool: (text: string): unknown => {
-    const value = BOOLEAN_WORDS[text.toLowerCase()];
-    if (value === undefined) throw new InvalidArgumentError('It must be true or false.');
-    return value;
+    if (/^(?:true|yes|1|on)$/iu.test(text)) return true;
+    if (/^(?:false|no|0|off)$/iu.test(text)) return false;
+    throw new InvalidArgumentError('It must be true or false.');
   },
 } as const;
 

@@ -9,7 +9,7 @@ import { openRedis } from '../../redis/connection/connection.ts';
 import { evictionWarning, serverInfo } from '../../redis/connection/server-info.ts';
 import { bugReport, bugReportFacts } from '../../client/bug-report.ts';
 import { loadCommandApp } from '../base/app-option.ts';
-import { print, printJson } from '../base/printing.ts';
+import { print, printJson, type JsonFlag } from '../base/printing.ts';
 import { settingsWarnings } from '../../worker/settings-warnings.ts';
 
 /** Maximum time to wait for an unresponsive Redis server. */
@@ -41,7 +41,7 @@ export function reportCommand(): Command {
     .description('Print information for a bug report, without passwords and keys.')
     .option('--json', 'print it as JSON')
     .addHelpText('after', '\nExample:\n  $ celeriac -A ./tasks.mjs report\n')
-    .action(async ({ json }: { readonly json?: boolean }, command: Command) => {
+    .action(async ({ json }: JsonFlag, command: Command) => {
       const { app } = await loadCommandApp(command, {}, { isRequired: false });
       await app.loadTasks();
       const known = new Set(app.config.warnings);

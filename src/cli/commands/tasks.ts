@@ -12,13 +12,9 @@ import { snakeCaseKeys } from '../../util/values/snake-case.ts';
 import { confirm } from '../base/confirm.ts';
 import { CommandError, EX_FAILURE, EX_USAGE } from '../base/exit-codes.ts';
 import { filterOf, filterText, jsonDict, jsonList, pastDateTime, wholeNumber } from '../base/options.ts';
-import { print, printJson, warn } from '../base/printing.ts';
+import { print, printJson, warn, type JsonFlag } from '../base/printing.ts';
 import { withApp } from './with-app.ts';
 import { UNSCOPED_RESULT_NOTE } from '../../operations/rerun/rerun-scope.ts';
-
-interface JsonFlag {
-  readonly json?: boolean;
-}
 
 interface ListFlags extends TaskFilter, JsonFlag {
   readonly limit: number;

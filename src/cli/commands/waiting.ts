@@ -7,13 +7,9 @@ import { printable } from '../../log/celery-log-lines.ts';
 import { snakeCaseKeys } from '../../util/values/snake-case.ts';
 import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
 import { filterOf, filterText, futureDateTime, oneOf, seconds, wholeNumber } from '../base/options.ts';
-import { print, printJson, warn } from '../base/printing.ts';
+import { print, printJson, warn, type JsonFlag } from '../base/printing.ts';
 import { table } from '../base/table.ts';
 import { withApp } from './with-app.ts';
-
-interface JsonFlag {
-  readonly json?: boolean;
-}
 
 interface QueueFlag {
   readonly queue?: string;

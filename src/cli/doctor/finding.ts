@@ -8,7 +8,7 @@ export interface Finding {
    * `surprises` if the behavior may be unexpected.
    */
   readonly cost: 'loses' | 'delays' | 'surprises';
-  /** Describes the problem, its consequence, and the fix. Name a command with `withCommand`, or in the fix of `linked`. */
+  /** Describes the problem, its consequence, and the fix. Name a command with `withCommand`, unless there is a `summary`. */
   readonly text: string;
   /** Set for the problems that the console can link to. */
   readonly kind?: ConditionKind;
@@ -25,12 +25,3 @@ export interface Finding {
 export const loses = (text: string): Finding => ({ cost: 'loses', text });
 export const delays = (text: string): Finding => ({ cost: 'delays', text });
 export const surprises = (text: string): Finding => ({ cost: 'surprises', text });
-
-/** Creates a finding for which the console offers a link in place of the fix. */
-export function linked(
-  cost: Finding['cost'],
-  kind: NonNullable<Finding['kind']>,
-  { fix, subject = null, ...problem }: Pick<Finding, 'subject' | 'counts'> & { summary: string; fix: string },
-): Finding {
-  return { cost, text: `${problem.summary}: ${fix}`, kind, subject, ...problem };
-}

@@ -5,6 +5,7 @@ import type { Config } from '../../config/config.ts';
 import { usableCpus } from '../../util/system/cpus.ts';
 import { memoryLimit } from '../../util/system/memory-limit.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 import { defaultConcurrency, poolNamed, TYPICAL_BYTES, type PoolName } from '../../worker/pool/create.ts';
 import { delays, loses, surprises, type Finding } from './finding.ts';
 
@@ -82,12 +83,8 @@ function poolFindings({ pool, concurrency, cpus, memoryBytes, processBytes }: Ma
 
 /** Returns this process's anonymous resident memory. That excludes the Node.js binary, which all processes share. */
 function anonymousRssBytes(): number {
-  try {
-    const [, kibibytes] = /^RssAnon:\s+(\d+)/mu.exec(readFileSync('/proc/self/status', 'latin1')) ?? [];
-    return Number(kibibytes ?? 0) * 1024;
-  } catch {
-    return 0;
-  }
+  const status = tryOr(() => readFileSync('/proc/self/status', 'latin1'), '');
+  return Number(/^RssAnon:\s+(\d+)/mu.exec(status)?.[1] ?? 0) * 1024;
 }
 
 function mebibytes(bytes: number): number {

@@ -4,7 +4,7 @@ import type { BrokerSettings } from '../../broker/base/settings.ts';
 import { waitingCount } from '../../operations/health/condition.ts';
 import { THRESHOLDS } from '../../operations/health/thresholds.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { linked, type Finding } from './finding.ts';
+import { delays, type Finding } from './finding.ts';
 
 export interface UnackedFacts {
   /**
@@ -43,23 +43,13 @@ export async function unackedFacts(
 
 export function unackedFindings({ deadWorkers, heldByDead, overdue }: UnackedFacts): Finding[] {
   const total = heldByDead || overdue;
+  if (total === 0) return [];
   const tasks = waitingCount(total, total === 1 ? 'task' : 'tasks', { problem: 'abandoned' });
   const [are, were, have] = total === 1 ? ['is', 'was', 'has'] : ['are', 'were', 'have'];
-  if (heldByDead > 0) {
-    return [
-      linked('delays', 'abandoned-tasks', {
-        counts: [tasks],
-        summary: `${tasks.text} ${are} held by dead workers (${deadWorkers}), and no running worker is requeuing them`,
-        fix: 'start a celeriac worker, or run celeriac recover',
-      }),
-    ];
-  }
-  if (overdue === 0) return [];
-  return [
-    linked('delays', 'abandoned-tasks', {
-      counts: [tasks],
-      summary: `${tasks.text} ${were} taken longer ago than the visibility timeout, and ${have} not been requeued`,
-      fix: 'start a worker to requeue them',
-    }),
-  ];
+  const isHeld = heldByDead > 0;
+  const summary = isHeld
+    ? `${tasks.text} ${are} held by dead workers (${deadWorkers}), and no running worker is requeuing them`
+    : `${tasks.text} ${were} taken longer ago than the visibility timeout, and ${have} not been requeued`;
+  const fix = isHeld ? 'start a celeriac worker, or run celeriac recover' : 'start a worker to requeue them';
+  return [{ ...delays(`${summary}: ${fix}`), kind: 'abandoned-tasks', subject: null, counts: [tasks], summary }];
 }

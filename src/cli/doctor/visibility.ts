@@ -19,12 +19,11 @@ export function visibilityTimeouts(stats: ByNode<WorkerStats>): Map<string, numb
 /** @param ownSeconds - the visibility timeout of the app that is being checked */
 export function visibilityFindings(byNode: ReadonlyMap<string, number>, ownSeconds: number): Finding[] {
   const all = new Map([['these settings', ownSeconds], ...byNode]);
-  const values = [...new Set(all.values())].sort((one, other) => one - other);
-  if (values.length < 2) return [];
-  const groups = values.map((seconds) => {
-    const nodes = [...all].filter(([, own]) => own === seconds).map(([name]) => name);
-    return `${seconds} s: ${nodes.join(', ')}`;
-  });
+  const bySeconds = Map.groupBy(all.keys(), (node) => all.get(node) as number);
+  if (bySeconds.size < 2) return [];
+  const groups = [...bySeconds]
+    .sort(([a], [b]) => a - b)
+    .map(([seconds, nodes]) => `${seconds} s: ${nodes.join(', ')}`);
   const text =
     new Set(byNode.values()).size === 1
       ? `The workers' visibility timeout differs from the one that this manager or command was started with (${groups.join('; ')}): give it their visibility_timeout in broker_transport_options`

@@ -4,8 +4,8 @@
  */
 import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
-import { fileErrorReason } from '../../util/system/file-errors.ts';
-import { CommandError, EX_CANTCREAT, EX_FAILURE } from '../base/exit-codes.ts';
+import { EX_CANTCREAT, EX_FAILURE } from '../base/exit-codes.ts';
+import { fileError } from '../base/file-error.ts';
 import { NPM_VARIABLES } from './parent-watch.ts';
 import { assertPidfileAvailable } from './pidfile.ts';
 import { respawn, respawnReason } from './respawn.ts';
@@ -40,11 +40,7 @@ export async function detach(options: DetachOptions): Promise<boolean> {
   try {
     await once(child, 'spawn');
   } catch (cause) {
-    throw new CommandError(
-      EX_FAILURE,
-      `Error: cannot start ${options.executable ?? process.execPath}: ${fileErrorReason(cause)}`,
-      { cause },
-    );
+    throw fileError(EX_FAILURE, `cannot start ${options.executable ?? process.execPath}`, cause);
   } finally {
     closeSync(log);
   }
@@ -56,10 +52,6 @@ function openLog(path: string | undefined): number {
   try {
     return openSync(path ?? '/dev/null', 'a');
   } catch (cause) {
-    throw new CommandError(
-      EX_CANTCREAT,
-      `Error: cannot write the log file ${String(path)}: ${fileErrorReason(cause)}`,
-      { cause },
-    );
+    throw fileError(EX_CANTCREAT, `cannot write the log file ${String(path)}`, cause);
   }
 }

@@ -5,6 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { setInterval } from '../../util/async/timers.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 
 const POLL_INTERVAL_MS = 1_000;
 /** Matches the names of the shells that npm uses to run a command. */
@@ -38,18 +39,10 @@ export function stopWithNpm(env: NodeJS.ProcessEnv = process.env): void {
 function ancestorPids(): string {
   const pids = [process.ppid];
   for (;;) {
-    const { name, parent } = readProcessStat(pids.at(-1) ?? 0);
-    if (parent === undefined || !SHELLS.test(name)) return pids.join(' ');
-    pids.push(parent);
-  }
-}
-
-/** Reads a process's name and parent PID from /proc. Works only on Linux. */
-function readProcessStat(pid: number): { readonly name: string; readonly parent?: number } {
-  try {
-    const [, name = '', parent] = /^\d+ \((.*)\) \S (\d+)/su.exec(readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? [];
-    return { name, parent: Number(parent) };
-  } catch {
-    return { name: '' };
+    // Only Linux has this file, which begins with a process's PID, name, state and parent.
+    const stat = tryOr(() => readFileSync(`/proc/${pids.at(-1)}/stat`, 'utf8'), '');
+    const [, name = '', parent] = /^\d+ \((.*)\) \S (\d+)/su.exec(stat) ?? [];
+    if (!SHELLS.test(name)) return pids.join(' ');
+    pids.push(Number(parent));
   }
 }

@@ -5,14 +5,15 @@
  */
 import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
+import { tryOr } from '../../util/values/try-or.ts';
 import { SHELLS } from './parent-watch.ts';
 
 /**
  * Returns a warning if PID 1 is a shell that does not handle SIGTERM, or undefined otherwise.
  *
- * @param status - the content of /proc/1/status
+ * @param status - the content of /proc/1/status, which is empty on systems other than Linux
  */
-export function pid1Warning(status = readStatus()): string | undefined {
+export function pid1Warning(status = tryOr(() => readFileSync('/proc/1/status', 'utf8'), '')): string | undefined {
   const name = field(status, 'Name');
   // Check SIGTERM's bit in two signal masks: SigCgt (signals with a handler) and SigBlk (blocked signals). The kernel
   // does not drop a blocked signal, and the process can fetch it with a call such as sigwait.
@@ -28,13 +29,4 @@ const TERM = 1n << BigInt(constants.signals.SIGTERM - 1);
 
 function field(status: string, name: string): string {
   return new RegExp(`^${name}:\\s+(\\S+)`, 'mu').exec(status)?.[1] ?? '';
-}
-
-/** Reads the status of PID 1. Returns an empty string on systems other than Linux. */
-function readStatus(): string {
-  try {
-    return readFileSync('/proc/1/status', 'utf8');
-  } catch {
-    return '';
-  }
 }

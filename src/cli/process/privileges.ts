@@ -35,13 +35,8 @@ export function dropPrivileges({ uid, gid, umask }: Identity): void {
     setuid(idOf(uid));
   } catch (cause) {
     if (cause instanceof CommandError) throw cause;
-    throw new CommandError(
-      EX_FAILURE,
-      `Error: cannot become user ${uid ?? '-'}, group ${gid ?? '-'}: ${(cause as Error).message}`,
-      {
-        cause,
-      },
-    );
+    const identity = `user ${uid ?? '-'}, group ${gid ?? '-'}`;
+    throw new CommandError(EX_FAILURE, `Error: cannot become ${identity}: ${(cause as Error).message}`, { cause });
   }
   if (Number(uid) !== 0 && uid !== 'root' && canBeRoot(setuid)) {
     throw new CommandError(EX_FAILURE, 'Error: could become root again after dropping privileges');

@@ -1,38 +1,44 @@
 /** Converts the options of `celeriac worker` to settings, and rejects invalid values and combinations. */
 import type { Config, Settings } from '../../config/config.ts';
-import { SETTINGS, SETTING_NAMES, type Row } from '../../config/table.ts';
+import { SETTING_NAMES, SETTINGS, type Row, type SettingName } from '../../config/table.ts';
 import { nearestName } from '../../util/values/nearest.ts';
 import type { AutoscaleRange } from '../../worker/pool/base/autoscale.ts';
 import { poolNamed, type PoolName } from '../../worker/pool/create.ts';
 import { CommandError, EX_USAGE } from '../base/exit-codes.ts';
 import { umask } from '../base/options.ts';
 
-export interface SettingFlags {
-  readonly concurrency?: number;
-  readonly pool?: string;
-  readonly prefetchMultiplier?: number;
-  readonly disablePrefetch?: boolean;
+/** The options whose value is that of one setting. */
+const SETTING_OF = {
+  concurrency: 'worker_concurrency',
+  pool: 'worker_pool',
+  prefetchMultiplier: 'worker_prefetch_multiplier',
+  disablePrefetch: 'worker_disable_prefetch',
+  timeLimit: 'task_time_limit',
+  softTimeLimit: 'task_soft_time_limit',
+  childConcurrency: 'celeriac_child_concurrency',
+  maxTasksPerChild: 'worker_max_tasks_per_child',
+  maxMemoryPerChild: 'worker_max_memory_per_child',
+  statedb: 'worker_state_db',
+  logFormat: 'worker_log_format',
+  logfile: 'worker_logfile',
+  pidfile: 'worker_pidfile',
+  uid: 'worker_uid',
+  gid: 'worker_gid',
+  executable: 'worker_executable',
+  healthPort: 'celeriac_health_port',
+  metricsPort: 'celeriac_metrics_port',
+  scheduler: 'beat_scheduler',
+} as const satisfies Record<string, SettingName>;
+
+type PlainFlags = { readonly [Flag in keyof typeof SETTING_OF]?: Settings[(typeof SETTING_OF)[Flag]] };
+
+export interface SettingFlags extends PlainFlags {
   readonly taskEvents?: boolean;
   readonly events?: boolean;
-  readonly timeLimit?: number;
-  readonly softTimeLimit?: number;
-  readonly childConcurrency?: number;
   readonly autoscale?: AutoscaleRange;
-  readonly maxTasksPerChild?: number;
-  readonly maxMemoryPerChild?: number;
-  readonly statedb?: string;
-  readonly logFormat?: string;
-  readonly logfile?: string;
-  readonly pidfile?: string;
-  readonly uid?: string;
-  readonly gid?: string;
   readonly umask?: number;
-  readonly executable?: string;
-  readonly healthPort?: number;
-  readonly metricsPort?: number;
   readonly schedule?: string;
   readonly scheduleFilename?: string;
-  readonly scheduler?: string;
 }
 
 /**
@@ -42,33 +48,15 @@ export interface SettingFlags {
  * @throws CommandError (usage) for an unknown setting name.
  */
 export function settingsOf(flags: SettingFlags, given: readonly string[]): Settings {
-  const settings: Settings = {
-    worker_concurrency: flags.concurrency,
-    worker_pool: flags.pool,
-    worker_prefetch_multiplier: flags.prefetchMultiplier,
-    worker_disable_prefetch: flags.disablePrefetch,
+  return {
+    ...Object.fromEntries(Object.entries(SETTING_OF).map(([flag, name]) => [name, flags[flag as keyof PlainFlags]])),
     worker_send_task_events: flags.taskEvents ?? flags.events,
-    task_time_limit: flags.timeLimit,
-    task_soft_time_limit: flags.softTimeLimit,
-    celeriac_child_concurrency: flags.childConcurrency,
     worker_autoscale_max: flags.autoscale?.max,
     worker_autoscale_min: flags.autoscale?.min,
-    worker_max_tasks_per_child: flags.maxTasksPerChild,
-    worker_max_memory_per_child: flags.maxMemoryPerChild,
-    worker_state_db: flags.statedb,
-    worker_log_format: flags.logFormat,
-    worker_logfile: flags.logfile,
-    worker_pidfile: flags.pidfile,
-    worker_uid: flags.uid,
-    worker_gid: flags.gid,
     worker_umask: flags.umask === undefined ? undefined : `0${flags.umask.toString(8)}`,
-    worker_executable: flags.executable,
-    celeriac_health_port: flags.healthPort,
-    celeriac_metrics_port: flags.metricsPort,
     beat_schedule_filename: flags.scheduleFilename ?? flags.schedule,
-    beat_scheduler: flags.scheduler,
+    ...readSettings(given, 'worker'),
   };
-  return { ...settings, ...readSettings(given, 'worker') };
 }
 
 /**
