@@ -31,7 +31,8 @@ function jobs(
 ): { code: number | null; stdout: string; stderr: string } {
   const { status, stdout, stderr } = spawnSync(
     process.execPath,
-    [main, '-b', at, '--result-backend', at, 'jobs', ...args],
+    // Without -q, a command that takes over a second reports its progress.
+    [main, '-q', '-b', at, '--result-backend', at, 'jobs', ...args],
     { encoding: 'utf8', timeout: 120_000, input },
   );
   return { code: status, stdout, stderr };
