@@ -88,7 +88,10 @@ type Converter = (value: unknown) => unknown;
 const converters = new WeakMap<z.core.$ZodType, Converter>();
 
 function converterOf(schema: z.core.$ZodType): Converter {
-  return converters.getOrInsertComputed(schema, compile);
+  // The console's type check reads this file, and its `lib` for browsers has no `getOrInsertComputed`.
+  const converter = converters.get(schema) ?? compile(schema);
+  converters.set(schema, converter);
+  return converter;
 }
 
 function compile(schema: z.core.$ZodType): Converter {
