@@ -1,15 +1,19 @@
 /**
- * Spares a job that starts soon the write on its arrival, because its start registers it too (job-gate.ts). A job that has to
- * wait for a slot is registered a moment later, so that it can be found, paused and cancelled.
+ * Decides when a new job is first written: at its start, or when it has to wait. A job that waits must be found, paused and
+ * cancelled, and a copy must be recognized before the job that it copies has ended (job-copies.ts).
  */
+import { isJobMessage, RESUMES_HEADER } from '../../../protocol/job-message.ts';
+import { isLaterAttempt } from '../../../protocol/origin.ts';
+import { signals } from '../../../signals/signals.ts';
 import { setTimeout } from '../../../util/async/timers.ts';
 import { TransientMap } from '../../../util/values/transient.ts';
 import type { Request } from '../../../worker/request/request.ts';
 
-/** All waiting jobs are registered if none has started for this long. */
-const ROUND_MS = 50;
-/** While others keep starting, a job is registered after this many rounds. */
-const MAX_ROUNDS = 10;
+/** A job that has not started after this many rounds counts as waiting. The manual promises half a second. */
+const MAX_ROUNDS = 5;
+const ROUND_MS = 100;
+/** Whether a job may expire depends on what is stored, so that is read on arrival if it expires this soon. */
+const EXPIRY_MARGIN_MS = 60_000;
 
 export class DeferredArrivals {
   readonly #register: (request: Request) => void;
@@ -19,15 +23,15 @@ export class DeferredArrivals {
   readonly #byId = new TransientMap<string, Request>();
   #timer: NodeJS.Timeout | undefined;
   #round = 0;
-  #hasStarted = false;
 
   constructor(register: (request: Request) => void) {
     this.#register = register;
   }
 
-  /** Returns false for a second message with a job's id. It may be a copy, and must not first be seen after that job's end. */
+  /** Returns false if the job must be checked now. A second message with a job's id must, because it may be a copy. */
   add(request: Request): boolean {
-    if (this.#byId.has(request.id)) return false;
+    // A receiver of the signal may look the job up at once.
+    if (!goesStraightToSlot(request) || signals.taskReceived.isListened || this.#byId.has(request.id)) return false;
     this.#byId.set(request.id, request);
     this.#waiting.set(request, this.#round);
     this.#timer ??= setTimeout(() => this.#registerOverdue(), ROUND_MS).unref();
@@ -39,11 +43,6 @@ export class DeferredArrivals {
     return this.#waiting.delete(request);
   }
 
-  starting(request: Request): void {
-    this.#hasStarted = true;
-    this.take(request);
-  }
-
   left(request: Request): void {
     if (this.#byId.size === 0 || this.#byId.get(request.id) !== request) return;
     this.#byId.delete(request.id);
@@ -53,10 +52,23 @@ export class DeferredArrivals {
   #registerOverdue(): void {
     this.#round += 1;
     for (const [request, round] of this.#waiting.entries()) {
-      if (this.#hasStarted && this.#round - round < MAX_ROUNDS) break;
+      if (this.#round - round < MAX_ROUNDS) break;
       if (this.take(request)) this.#register(request);
     }
-    this.#hasStarted = false;
     this.#timer = this.#waiting.size > 0 ? this.#timer?.refresh() : undefined;
   }
+}
+
+/** Returns false for a job that a manager has sent, or that has been in a worker before. */
+export function isProbablyNew({ headers, kwargs, delivery, deliveryInfo }: Request): boolean {
+  const isManaged = isJobMessage(headers.custom, kwargs) || headers.custom[RESUMES_HEADER] !== undefined;
+  const isBack = deliveryInfo.redelivered || delivery.permit !== null || isLaterAttempt(headers, headers.custom);
+  return !isManaged && !isBack;
+}
+
+/** Returns true for a new job that inherits nothing, and whose message gives it no reason to wait. */
+function goesStraightToSlot(request: Request): boolean {
+  const { headers, delivery, hasFutureEta, expiresAtMs } = request;
+  if (hasFutureEta || delivery.isDue || headers.replacedTaskNesting > 0 || !isProbablyNew(request)) return false;
+  return expiresAtMs === null || expiresAtMs > Date.now() + EXPIRY_MARGIN_MS;
 }

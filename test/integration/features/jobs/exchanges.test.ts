@@ -87,6 +87,7 @@ async function send(options = {}): Promise<AsyncResult> {
 
 test.each([
   ['by default', {}, 'SUCCESS'],
+  ['with events', { workerSendTaskEvents: true }, 'SUCCESS'],
   ['with extended results', { resultExtended: true }, 'SUCCESS'],
   ['with compressed results', { resultCompression: 'gzip' }, 'SUCCESS'],
   ['with an early ack', { taskAnnotations: { work: { acksLate: false } } }, 'SUCCESS'],
@@ -100,6 +101,13 @@ test.each([
   expect([await field('unstored'), (await redis.command('EXISTS', `celery-task-meta-${ID}`)) === 1]).toEqual(
     state === 'PENDING' ? ['1', false] : [null, true],
   );
+});
+
+test('a job whose ETA has passed in its queue is written twice too', async () => {
+  await start();
+  await send({ eta: new Date(Date.now() - 1000) });
+  await reaches('completed');
+  expect(sent).toEqual(RUN);
 });
 
 test('a job that fails is written twice too, and its last progress is read', async () => {
