@@ -5,7 +5,7 @@
 import type { Field } from '../../../../backend/progress.ts';
 import { writeCheckpoint } from '../../store/format/checkpoint-format.ts';
 import type { Progress, WriteOptions } from '../../store/journal/call-progress.ts';
-import { RUN_FIELD, STEP_PREFIX, type StepRecord } from '../../store/format/journal-fields.ts';
+import { RUN_FIELD, STEP_COUNT, STEP_PREFIX, type StepRecord } from '../../store/format/journal-fields.ts';
 import type { PauseSigns } from './pause-signs.ts';
 
 export interface JournalPorts {
@@ -59,7 +59,7 @@ export class JournalWriter {
   }
 
   /** Resolves to true if the changes were written, and no sign of a pause was found. */
-  write(changes: readonly Change[], unlessPaused = false): Promise<boolean | undefined> {
+  write(changes: readonly Change[], stepCount: number, unlessPaused = false): Promise<boolean | undefined> {
     let chunk = this.#chunk;
     if (chunk?.tick !== this.#pauseSigns.batch.end || chunk.unlessPaused !== unlessPaused || isFull(chunk))
       chunk = this.#chunk = this.#begin(unlessPaused);
@@ -68,6 +68,8 @@ export class JournalWriter {
       chunk.changes.set(field, value);
       if (typeof value === 'string') chunk.characters += value.length;
     }
+    this.#announced?.delete(STEP_COUNT);
+    chunk.changes.set(STEP_COUNT, String(stepCount));
     return chunk.written;
   }
 
@@ -75,7 +77,7 @@ export class JournalWriter {
    * Sends the first record of a step, for which nothing waits. It is dropped if the step ends in this batch, and Redis ignores
    * it if it arrives after that end. The end repeats all of it, so a failure loses nothing.
    */
-  announce(changes: readonly Change[]): void {
+  announce(changes: readonly Change[], stepCount: number): void {
     const isOverfull = (this.#announced?.size ?? 0) > MAX_FIELDS;
     // A write takes its fields only out of the latest announcement, so it must follow the others.
     if (isOverfull) this.#chunk = undefined;
@@ -84,6 +86,7 @@ export class JournalWriter {
       void this.#pauseSigns.batch.end.then(() => this.#sendAnnounced(announced));
     }
     for (const [field, value] of changes) this.#announced.set(field, value);
+    this.#announced.set(STEP_COUNT, String(stepCount));
     this.#hasBegunChunk = false;
   }
 
@@ -119,7 +122,8 @@ export class JournalWriter {
       if (value === undefined) drop.push(field);
       else fields.push([field, typeof value === 'string' ? value : JSON.stringify(value)]);
     });
-    changes.clear();
+    // Large results are released with the chunk.
+    if (this.#chunk?.changes === changes) this.#chunk = undefined;
     // Python's job managers resume only a job that has a checkpoint, so store an empty one if there is none.
     const checkpoint = (this.#emptyCheckpoint ??= writeCheckpoint(taskName, null));
     for (;;) {

@@ -8,7 +8,7 @@ import type { TaskContext } from '../../../../tasks/context/context.ts';
 import { withoutAutoretry } from '../../../../tasks/retry.ts';
 import { errorMessage } from '../../../../util/values/error-message.ts';
 import { warnOfLosses } from '../lists/result-data.ts';
-import type { OnUnknownClass, StoredValues } from '../lists/stored-values.ts';
+import type { OnUnknownClass, StoredValue, StoredValues } from '../lists/stored-values.ts';
 import type { Journal } from '../journal/journal.ts';
 import { isOfAttempt } from './step-failures.ts';
 import { encodeResult, saveMarks } from './step-result.ts';
@@ -52,9 +52,8 @@ export class FunctionResults {
   encode(name: string, value: unknown): string {
     const task = this.#task;
     try {
-      const stored = warnOfLosses(task, `the result of step "${name}"`, (onReduced) =>
-        encodeResult(this.#values, name, value, onReduced),
-      );
+      const encode = (onReduced?: () => void): StoredValue => encodeResult(this.#values, name, value, onReduced);
+      const stored = typeof value === 'object' ? warnOfLosses(task, `the result of step "${name}"`, encode) : encode();
       return saveMarks(this.#journal, name, stored);
     } catch (error) {
       const message = `${errorMessage(error)}. Its function has done its work, so only a resume or a new call runs it again`;

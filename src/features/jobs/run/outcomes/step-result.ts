@@ -34,7 +34,7 @@ export function encodeResult(
   try {
     stored = values.encode(value, onReduced);
     // A stored result that cannot be read would fail every later run.
-    loads(stored.text);
+    if (typeof value === 'object' || typeof value === 'bigint') loads(stored.text);
   } catch (cause) {
     throw new EncodeError(`the result of step "${name}" cannot be stored: ${errorMessage(cause)}`, { cause });
   }

@@ -136,12 +136,12 @@ export class Block {
   }
 
   get loopPaths(): string[] {
-    return [...this.loops.list, ...this.loops.cursor];
+    return this.loops.list.concat(this.loops.cursor);
   }
 
   /** The names of the steps that have thrown anywhere inside this step. */
   get failedSteps(): readonly string[] {
-    return [...(this.#failedSteps ?? [])];
+    return this.#failedSteps === undefined ? [] : [...this.#failedSteps];
   }
 
   isWithin(outer: Block): boolean {

@@ -130,11 +130,15 @@ export function nowIso(): string {
   return isoformat(Date.now());
 }
 
-/** The form of `nowIso`, which each transition parses. */
+/** The form of `nowIso`. */
 const OWN_TIMESTAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}000\+00:00$/u;
+/** Each transition parses the job's `created_at`, and the jobs of a busy worker share their milliseconds. */
+let latest = { text: '', ms: null as number | null };
 
 /** Parses a timestamp from a job's meta to Unix milliseconds. A timestamp without an offset is read as UTC. */
 export function parseTimestamp(text: unknown): number | null {
   if (typeof text !== 'string') return null;
-  return (OWN_TIMESTAMP.test(text) && Date.parse(text)) || (parseIso8601(text)?.epochMs ?? null);
+  if (text !== latest.text)
+    latest = { text, ms: (OWN_TIMESTAMP.test(text) && Date.parse(text)) || (parseIso8601(text)?.epochMs ?? null) };
+  return latest.ms;
 }
