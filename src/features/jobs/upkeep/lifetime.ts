@@ -12,6 +12,7 @@ import { defineScript } from '../../../redis/scripting/script.ts';
 import { ttlAfter, type JobKeys } from '../store/format/keys.ts';
 import type { JobStatus } from '../store/format/status.ts';
 import type { JobStore, StoredJob } from '../store/access/store.ts';
+import { scanIds } from '../store/access/scan-ids.ts';
 
 /** A job as a check has read it. `further` is the stored state of its task. */
 export interface KeptJob extends StoredJob {
@@ -84,17 +85,10 @@ export class KeptJobs {
   /** Adds all jobs with a status, because imports and the formats before 8 lack them. */
   async adopt(status: JobStatus, checkedMs: number, signal: AbortSignal): Promise<void> {
     const { redis, keys } = this.#store;
-    let cursor = '0';
-    do {
+    for await (const ids of scanIds(redis, keys.index('status', status), ADOPTION_PAGE)) {
       signal.throwIfAborted();
-      const page = await redis.command('ZSCAN', keys.index('status', status), cursor, 'COUNT', ADOPTION_PAGE);
-      const [next, flat] = page as [string, string[]];
-      await this.add(
-        flat.filter((_, i) => i % 2 === 0),
-        checkedMs,
-      );
-      cursor = next;
-    } while (cursor !== '0');
+      await this.add(ids, checkedMs);
+    }
   }
 
   /** Removes the TTLs that a Python manager has set, or that a format before 8 has. */

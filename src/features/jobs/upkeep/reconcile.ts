@@ -94,11 +94,8 @@ export class Reconciler {
       case 'fail lost': {
         // Errbacks are left to the record of the run (worker/lost-runs.ts), so that none is ever called twice.
         const text = `Worker of job ${id} is gone, and its message was acknowledged.`;
-        return finish(
-          ports,
-          id,
-          failure(new PythonError('WorkerLostError', [text], { module: 'billiard.exceptions' })),
-        );
+        const error = new PythonError('WorkerLostError', [text], { module: 'billiard.exceptions' });
+        return finish(ports, id, failure(error));
       }
       case 'finish cancel':
         return finish(ports, id, CANCELLED);

@@ -122,10 +122,10 @@ export class Upkeep {
   async #passOn(jobs: readonly KeptJob[]): Promise<void> {
     const { redis, keys } = this.#ports.store;
     const foreign = jobs.filter((job) => this.#lost.isForeign(job));
-    for (const broker of new Set(foreign.flatMap(({ record }) => record?.broker ?? []))) {
+    for (const [broker, own] of Map.groupBy(foreign, ({ record }) => record?.broker ?? '')) {
       const set = keys.upkeep('passed', broker);
       await redis.transaction([
-        ['SADD', set, ...foreign.filter(({ record }) => record?.broker === broker).map(({ id }) => id)],
+        ['SADD', set, ...own.map(({ id }) => id)],
         ['EXPIRE', set, keys.settings.metaSeconds],
       ]);
     }

@@ -103,10 +103,10 @@ export class CallWatcher {
     const watches = [...this.#watches].slice(-MAX_HANDED_OVER);
     for (const field of this.#watches.keys()) this.forget(field);
     for (const [queue, fields] of this.#waking) await this.wake(queue, fields.splice(0));
-    for (const queue of new Set(watches.map(([, watch]) => watch.queue)))
+    for (const [queue, own] of Map.groupBy(watches, ([, watch]) => watch.queue))
       await this.wake(
         queue,
-        watches.flatMap(([field, watch]) => (watch.queue === queue ? field : [])),
+        own.map(([field]) => field),
       );
   }
 

@@ -1,6 +1,5 @@
 /** The log messages that explain why a job stopped or did not start. */
 import { sentences } from '../../../log.ts';
-import type { Waits } from '../../../protocol/waits.ts';
 import type { Shelving } from '../store/access/actions.ts';
 import type { Request } from '../../../worker/request/request.ts';
 
@@ -18,9 +17,4 @@ export function jobStopMessage(reason: Exclude<Shelving, 'runs on'>, { name, id 
 export function takenIdMessage(reason: 'cancelled' | 'resumed', { name, id }: Request): string {
   const job = `a job that was ${reason}`;
   return `Job ${name}[${id}] is discarded, because its id belongs to ${job}. Send it with a new id. For a recurring job, use the option "unique" instead of a fixed id`;
-}
-
-export function suspensionMessage({ name, id }: Request, { steps }: Waits): string {
-  const more = steps.length > 1 ? ' and others' : '';
-  return `Task ${name}[${id}] waits in step ${JSON.stringify(steps[0]?.name ?? '')}${more}`;
 }

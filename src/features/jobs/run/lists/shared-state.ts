@@ -1,5 +1,6 @@
 /** The option `state` of lists and cursors. */
 import { dumps, EncodedJson } from '../../../../protocol/serializers/json.ts';
+import { orUndefined } from '../../../../util/values/or-undefined.ts';
 import type { StoredValue, StoredValues } from './stored-values.ts';
 
 /** The fields of a checkpoint that have the state. */
@@ -49,11 +50,8 @@ export class SharedState<State> {
     this.#snapshot = snapshot;
   }
 
+  /** A saved state can be used although the original cannot be serialized. */
   #textOfOriginal(): string | undefined {
-    try {
-      return this.#values.encode(this.#original).text;
-    } catch {
-      return undefined; // A saved state can be used although the original cannot be serialized.
-    }
+    return orUndefined(() => this.#values.encode(this.#original).text);
   }
 }

@@ -10,6 +10,7 @@ import { cutText } from '../../../../util/values/cut-text.ts';
 import { maskedText, STARS } from '../../../../util/values/masked-text.ts';
 import { isPlainObject } from '../../../../util/values/objects.ts';
 import { isSecretLabel, type SecretNames } from '../../../../util/values/secret-names.ts';
+import { orUndefined } from '../../../../util/values/or-undefined.ts';
 
 /** The keys that lead from a thrown value to one of its properties. */
 export type PropertyPath = readonly string[];
@@ -62,7 +63,8 @@ export class PropertyCopier {
   of(value: unknown, path: PropertyPath): unknown {
     if (value === null || value === undefined || typeof value === 'boolean') return value;
     this.#values -= 1;
-    const copy = this.#isSecret(value, path) ? STARS : this.#tryCopy(value, path);
+    // A proxy, getter or iterator may throw, and must not replace the step's own error.
+    const copy = this.#isSecret(value, path) ? STARS : orUndefined(() => this.#copy(value, path));
     if (copy === undefined || (typeof copy === 'string' && copy !== value)) this.lose(path);
     return copy;
   }
@@ -77,15 +79,6 @@ export class PropertyCopier {
     const name = path.findLast((key) => !/^\d+$/u.test(key)) ?? '';
     const words = typeof value === 'string' ? name.split(WORD_BREAK) : [];
     return typeof value !== 'function' && [name, ...words].some((each) => isSecretLabel(each, this.#secretNames));
-  }
-
-  /** A proxy, getter or iterator may throw, and must not replace the step's own error. */
-  #tryCopy(value: unknown, path: PropertyPath): unknown {
-    try {
-      return this.#copy(value, path);
-    } catch {
-      return undefined;
-    }
   }
 
   #copy(value: unknown, path: PropertyPath): unknown {

@@ -66,20 +66,12 @@ export class StandIns {
       parent.chain.find(
         (block) => block.nearest('step')?.activity.name === step.parent && block.nearest('item')?.path === step.item,
       );
-    const later =
-      journal
-        .notes('next')
-        .get(OF_RUN)
-        ?.filter((step) => !this.#hasBegun(step)) ?? [];
+    const later = (journal.notes('next').get(OF_RUN) ?? []).filter((step) => !this.#hasBegun(step));
     // After a retry, a step that has failed may succeed. The steps that followed its failure need not come again.
     let end = Infinity;
     for (const step of journal.steps) {
-      const next = {
-        name: step.name,
-        after: startOf(step),
-        parent: step.parent,
-        item: journal.notes('item').get(step.name),
-      };
+      const item = journal.notes('item').get(step.name);
+      const next = { name: step.name, after: startOf(step), parent: step.parent, item };
       if (next.after < order || siteOf(next) === undefined) continue;
       const failures = failuresOf(step.name);
       const failedAt = step.firstFailure?.order ?? 0;

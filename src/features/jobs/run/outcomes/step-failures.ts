@@ -180,11 +180,8 @@ export function replayError(task: TaskContext, source: string, stored: unknown, 
 }
 
 function knownClasses(task: TaskContext): ErrorClass[] {
-  const {
-    throws = [],
-    autoretryFor = [],
-    dontAutoretryFor = [],
-  } = partsOf(task).task.options as Partial<ResolvedTaskOptions>;
+  const options = partsOf(task).task.options as Partial<ResolvedTaskOptions>;
+  const { throws = [], autoretryFor = [], dontAutoretryFor = [] } = options;
   const named = [...throws, ...autoretryFor, ...dontAutoretryFor].filter((kind) => typeof kind !== 'string');
   return [...((task.app as Partial<CoreApp> | undefined)?.errors?.classes ?? []), ...named];
 }

@@ -1,11 +1,10 @@
 /** Decides what one start of a step does: it replays what an earlier run has stored, or else makes attempts. */
 import { IllegalStateError, TimeoutError } from '../../../../errors.ts';
-import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
+import { partsOf } from '../../../../tasks/context/context.ts';
 import { isPause, isRetry } from '../../../../tasks/outcome/predicates.ts';
 import { pause } from '../../../../util/async/sleep.ts';
 import { endOfTurn } from '../../../../util/async/turns.ts';
 import type { Rank } from '../../store/format/journal-fields.ts';
-import type { Journal } from '../journal/journal.ts';
 import type { StoredValues } from '../lists/stored-values.ts';
 import { FunctionResults } from '../outcomes/function-results.ts';
 import { ReplayOrder } from '../outcomes/replay-order.ts';
@@ -27,11 +26,7 @@ export const CALL_POINT = 'call ';
 /** How often a step that waits in its slot looks for a pause or a hand-over. */
 const STOP_CHECK_MS = 500;
 
-export interface StepRunnerPorts {
-  readonly task: TaskContext;
-  readonly journal: Journal;
-  readonly pausePoint: () => Promise<void>;
-}
+export type StepRunnerPorts = Pick<AttemptParts, 'task' | 'journal' | 'pausePoint'>;
 
 export interface StepStart extends StepSite {
   /** True if `parent` may only stand in for a block that is unknown. */
@@ -44,7 +39,7 @@ export interface StepStart extends StepSite {
 }
 
 export class StepRunner {
-  readonly #parts: AttemptParts & StepRunnerPorts;
+  readonly #parts: AttemptParts;
   readonly #standIns: StandIns;
   /** A bare retry answers no timeout up to this order: it came from a later list, or in the middle of the replay. */
   #lastUnanswered = 0;

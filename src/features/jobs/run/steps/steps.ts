@@ -50,10 +50,11 @@ interface Start {
 }
 
 export class Steps {
+  /** The block of the handler itself. */
+  readonly root: Block;
   readonly gate: StartGate;
   readonly standIns: StandIns;
   readonly #ports: StepPorts;
-  readonly #root: Block;
   readonly #waits: OpenWaits;
   readonly #runner: StepRunner;
   readonly #values: StoredValues;
@@ -70,7 +71,7 @@ export class Steps {
 
   constructor(ports: StepPorts) {
     const { task, journal, onLate } = (this.#ports = ports);
-    const onCut = (suspension: unknown): void => this.#root.interrupt(suspension);
+    const onCut = (suspension: unknown): void => this.root.interrupt(suspension);
     const waits = (this.#waits = new OpenWaits({ task, journal, onCut, onLate }));
     this.#values = storedValuesOf(task);
     const hasStarted = (name: string): boolean => this.#starts.has(name);
@@ -78,7 +79,7 @@ export class Steps {
     this.#runner = new StepRunner(ports, waits, this.#values, this.standIns);
     this.#items = new ItemSteps(journal, hasStarted);
     this.gate = new StartGate(task, waits, ports.pausePoint, () => this.#runner.keepFailures());
-    this.#root = new Block(
+    this.root = new Block(
       {
         // Reading `task.signal` would count as the handler's use of it (../run-stop.ts).
         signal: partsOf(task).controller.signal,
@@ -100,24 +101,19 @@ export class Steps {
     );
   }
 
-  /** The block of the handler itself. */
-  get root(): Block {
-    return this.#root;
-  }
-
   /** True if the caller is inside a step or an item. */
   get isNested(): boolean {
-    return this.#root.caller.block !== this.#root;
+    return this.root.caller.block !== this.root;
   }
 
   /** True while no step, list or cursor is running, and undefined before the first. */
   get isBetween(): boolean | undefined {
-    return this.#isUsed ? !this.#root.activity.hasChildren : undefined;
+    return this.#isUsed ? !this.root.activity.hasChildren : undefined;
   }
 
   /** Records a pause, snooze or retry in the caller's block. */
   interrupt(reason: unknown): void {
-    const { location } = this.#root;
+    const { location } = this.root;
     location.block.interrupt(reason);
     this.#noteThrown(location, reason);
   }
@@ -135,7 +131,7 @@ export class Steps {
     // Redis stores half of an emoji as U+FFFD, so the next run would not find the step under the given name.
     const name = given.toWellFormed();
     if (work.kind === 'call') work = { ...work, name };
-    const { location } = this.#root;
+    const { location } = this.root;
     location.block.hasParts = true;
     const activity = location.activity.open(work.kind, name);
     // If a queue shared by several runs has called this code, it has the async context of another run, and maybe of
@@ -158,7 +154,7 @@ export class Steps {
     const location = this.#locateLoop();
     const { block: parent, activity: outer } = location;
     const siblings = parent.loops[kind];
-    const isFirstList = parent === this.#root && kind === 'list' && siblings.length === 0;
+    const isFirstList = parent === this.root && kind === 'list' && siblings.length === 0;
     const path = `${parent.path}/${kind}${siblings.length}`;
     const isSecond = siblings.push(path) > 1;
     const beside = parent.onlyRunning?.kind === 'step' ? parent.onlyRunning.path : undefined;
@@ -171,7 +167,7 @@ export class Steps {
       seen,
       values: this.#values,
       checkpoint: isFirstList ? checkpoint : journal.loop(path),
-      isInHandler: parent === this.#root,
+      isInHandler: parent === this.root,
       isNested: parent.nearest('item') !== undefined,
       hasEnded: () => this.#hasEnded(parent),
       shutdown: this.gate,
@@ -207,7 +203,7 @@ export class Steps {
     parent.unfinishedLoops.set(activity, undefined);
     // If other blocks are running, a queue may have started their loop in this block's context. This block would then
     // be blamed for returning without it, so the loop is watched only if no other block could own it.
-    if (this.#root.innermost === parent) parent.watchLoop(activity);
+    if (this.root.innermost === parent) parent.watchLoop(activity);
     const loop = activity.track(
       this.#runner.loop(checkAndRun).catch((error: unknown) => {
         this.#seen.set(path, seen);
@@ -229,17 +225,17 @@ export class Steps {
   /** Rejects if the handler has returned although its run is unfinished. */
   async afterReturn(): Promise<void> {
     const { task, journal } = this.#ports;
-    const { activity } = this.#root;
-    const checking = this.standIns.beforeEnd(this.#root);
+    const { activity } = this.root;
+    const checking = this.standIns.beforeEnd(this.root);
     if (checking !== undefined) await checking;
     this.#runner.endReplay();
-    if (activity.hasChildren) await untilCut(task, () => this.#root.awaitSteps());
-    this.#root.checkLoops();
+    if (activity.hasChildren) await untilCut(task, () => this.root.awaitSteps());
+    this.root.checkLoops();
     const interruption = this.#interruptionOfRun();
     if (interruption !== undefined) throw interruption as unknown;
     this.#waits.close();
     warnOfUnreplayed(task, journal, this.#starts, this.#beganAtMs);
-    const caught = this.#root.interruption;
+    const caught = this.root.interruption;
     if (caught !== undefined && this.#isUsed)
       this.#warn(`the handler caught "${describeReason(caught)}", and succeeds with unfinished steps or items`);
     else if (activity.hasChildren) this.#warn('the handler returned while a list or cursor was running, which stops');
@@ -255,7 +251,7 @@ export class Steps {
     const { signal, logger } = this.#ports.task;
     const isStopped = (): boolean => signal.aborted && !isSoftLimit(signal.reason);
     const reason = this.#interruptionOfRun() ?? given;
-    if (!signal.aborted && !isSuspension(reason) && !isPause(reason)) await this.standIns.beforeEnd(this.#root);
+    if (!signal.aborted && !isSuspension(reason) && !isPause(reason)) await this.standIns.beforeEnd(this.root);
     const { refusal } = this.standIns;
     const thrown = refusal ?? given;
     const end = {
@@ -275,7 +271,7 @@ export class Steps {
     this.#runner.endReplay();
     this.#waits.stopSuspending();
     const saving = this.#ports.beforeDrain(isSuspension(error));
-    await this.#root.activity.drain(isSuspension(error) ? 'suspended' : 'thrown', { awaitsLoops });
+    await this.root.activity.drain(isSuspension(error) ? 'suspended' : 'thrown', { awaitsLoops });
     await this.#runner.forget(exitOf({ ...end, isStopped: isStopped() }).forgets, error).catch((cause: unknown) => {
       logger.warn('the next run may throw the errors of failed steps again', { error: cause });
     });
@@ -327,7 +323,7 @@ export class Steps {
    * side by side, it stays unknown.
    */
   #locateLoop(): Location {
-    const root = this.#root;
+    const root = this.root;
     const { location, innermost } = root;
     if (!location.isLost && !location.block.hasReturned) return location;
     const block = innermost ?? root;
@@ -356,13 +352,13 @@ export class Steps {
   }
 
   get #isUsed(): boolean {
-    return this.#starts.size > 0 || this.#root.loopPaths.length > 0;
+    return this.#starts.size > 0 || this.root.loopPaths.length > 0;
   }
 
   #interruptionOfRun(): unknown {
     const { signal } = this.#ports.task;
     const isCutShort = this.#isUsed && signal.aborted && !isSoftLimit(signal.reason);
-    return this.#interruptionOf(this.#root) ?? (isCutShort ? (signal.reason as unknown) : undefined);
+    return this.#interruptionOf(this.root) ?? (isCutShort ? (signal.reason as unknown) : undefined);
   }
 
   /**
@@ -371,7 +367,7 @@ export class Steps {
    */
   #interruptionOf(block: Block): unknown {
     const { interruption } = block;
-    if (block !== this.#root) return interruption;
+    if (block !== this.root) return interruption;
     if (isInHook(this.#ports.task)) return undefined;
     const isPlainRetry = isRetry(interruption) && !this.#isUsed && !this.#ports.task.job.isJob;
     return isSoftLimit(interruption) || isPlainRetry ? undefined : interruption;
@@ -379,7 +375,7 @@ export class Steps {
 
   #hasEnded(block: Block): boolean {
     const { task } = this.#ports;
-    return isLate(task) || block.isAbandoned || (this.#hasThrown && block === this.#root && !isInHook(task));
+    return isLate(task) || block.isAbandoned || (this.#hasThrown && block === this.root && !isInHook(task));
   }
 
   #warnOfReturn({ kind, name }: Activity): void {

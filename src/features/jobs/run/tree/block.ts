@@ -53,6 +53,8 @@ export class Block {
   readonly path: string;
   readonly kind: 'handler' | 'step' | 'item';
   readonly activity: Activity;
+  /** This block, and those around it up to the handler. */
+  readonly chain: readonly Block[];
   /** The paths of the lists and cursors that have started in this block. */
   readonly loops: Record<'list' | 'cursor', string[]> = { list: [], cursor: [] };
   /** True once a step, list or cursor has started in this block. */
@@ -60,7 +62,6 @@ export class Block {
   readonly #ports: BlockPorts;
   /** The steps and items directly inside this block whose functions are running. */
   #running: Set<Block> | undefined;
-  readonly #chain: readonly Block[];
   #unfinishedLoops: Map<Activity, unknown> | undefined;
   #failedSteps: Set<string> | undefined;
   #returned: Returned;
@@ -85,7 +86,7 @@ export class Block {
     this.activity = activity;
     this.kind = kind;
     this.path = path;
-    this.#chain = [this, ...outer];
+    this.chain = [this, ...outer];
   }
 
   /** Returns the position of the caller. A task that is called eagerly inside a step inherits its async context, but no block. */
@@ -116,18 +117,13 @@ export class Block {
     return this.#hasReturned;
   }
 
-  /** This block, and those around it up to the handler. */
-  get chain(): readonly Block[] {
-    return this.#chain;
-  }
-
   get interruption(): unknown {
     return this.#interruption;
   }
 
   /** True if this block or one around it has thrown, and so must start no more work. */
   get isAbandoned(): boolean {
-    return this.#chain.some((block) => block.#hasThrown);
+    return this.chain.some((block) => block.#hasThrown);
   }
 
   /** The lists and cursors of this block that have not succeeded, with the errors of those that have failed. */
@@ -145,21 +141,21 @@ export class Block {
   }
 
   isWithin(outer: Block): boolean {
-    return this.#chain.includes(outer);
+    return this.chain.includes(outer);
   }
 
   /** Returns this block or the nearest one around it that has this kind. */
   nearest(kind: Block['kind']): Block | undefined {
-    return this.#chain.find((block) => block.kind === kind);
+    return this.chain.find((block) => block.kind === kind);
   }
 
   open(kind: 'step' | 'item', path: string, activity: Activity): Block {
-    return new Block(this.#ports, activity, kind, path, this.#chain);
+    return new Block(this.#ports, activity, kind, path, this.chain);
   }
 
   /** The first interruption counts, but a retry, snooze or pause may follow a caught soft time limit. */
   interrupt(reason: unknown): void {
-    for (const block of this.#chain) {
+    for (const block of this.chain) {
       const earlier = block.#interruption;
       const yields = (isRetry(reason) || isPause(reason)) && isSoftLimit(earlier);
       if (earlier === undefined || yields) block.#interruption = reason;
@@ -174,7 +170,7 @@ export class Block {
   }
 
   noteFailedStep(name: string): void {
-    for (const block of this.#chain) if (block.kind === 'step') (block.#failedSteps ??= new Set()).add(name);
+    for (const block of this.chain) if (block.kind === 'step') (block.#failedSteps ??= new Set()).add(name);
   }
 
   /** Calls code that belongs to this block, but to another node of the tree. */
@@ -224,7 +220,7 @@ export class Block {
   async run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
     const { signal, stopIfCutOff, beforeEnd, strays } = this.#ports;
     const { activity } = this;
-    const parent = this.#chain[1] as Block;
+    const parent = this.chain[1] as Block;
     if (activity.kind === 'step' || activity.kind === 'item') (parent.#running ??= new Set()).add(this);
     try {
       const result = await this.enter(activity, work);

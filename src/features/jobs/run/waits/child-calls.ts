@@ -18,6 +18,7 @@ import { valueOf } from '../../../../results/value.ts';
 import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import { headerConfigOf } from '../../../../tasks/context/passed-headers.ts';
 import { Chunker } from '../../../../util/async/chunker.ts';
+import { orUndefined } from '../../../../util/values/or-undefined.ts';
 import { hashOf } from '../../store/format/call.ts';
 import type { ChildCall, Rank } from '../../store/format/journal-fields.ts';
 import type { Activity } from '../tree/activity.ts';
@@ -240,14 +241,8 @@ export class ChildCalls {
   /** Reads a task's state together with those that other steps need in the same tick. */
   async #read(step: CallStep, id: string): Promise<TaskMeta> {
     const backend = await this.#backendOf(step);
-    const reader =
-      this.#readers.get(backend) ??
-      new Chunker({
-        maxItems: MAX_READ_IDS,
-        run: (ids: string[]) => this.#task.outlastOutage(() => backend.fetchMany(ids)),
-      });
-    this.#readers.set(backend, reader);
-    return reader.add(id);
+    const run = (ids: string[]) => this.#task.outlastOutage(() => backend.fetchMany(ids));
+    return this.#readers.getOrInsertComputed(backend, () => new Chunker({ maxItems: MAX_READ_IDS, run })).add(id);
   }
 
   #backendOf({ signature }: CallStep): Promise<Backend> {
@@ -283,10 +278,8 @@ export class ChildCalls {
   #hashOf({ task, args, kwargs }: AnySignature): string {
     // An interrupted test gives its job a new id where a worker would keep it.
     const call = { task, args, kwargs, headers: {} };
-    return hashOf(
-      headerConfigOf(this.#task.app),
-      this.#task.isCapturing ? withoutId(call, this.#task.request.id) : call,
-    );
+    const { app, isCapturing, request } = this.#task;
+    return hashOf(headerConfigOf(app), isCapturing ? withoutId(call, request.id) : call);
   }
 
   /** Returns when a result from this time expires, in Unix milliseconds, or null if it never does. */
@@ -309,11 +302,8 @@ export function failedCall(error: Error, retries: number): ChildCall {
 }
 
 function withoutId<Call>(call: Call, id: string): Call {
-  try {
-    return loads(dumps(call).replaceAll(id, '')) as Call;
-  } catch {
-    return call; // It has a test double, or a value for another serializer.
-  }
+  // It may have a test double, or a value for another serializer.
+  return orUndefined(() => loads(dumps(call).replaceAll(id, '')) as Call) ?? call;
 }
 
 /** The error is copied, because the parent may wait for longer than the child's result is kept. */

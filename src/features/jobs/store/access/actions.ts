@@ -153,22 +153,15 @@ export class JobActions {
     const { entry, ...action } = this.#action(job, { ...withoutExpiry(meta), status: 'cancelled' }, 'cancelled');
     const { redis, encode } = this.#metas.writer();
     const state = READY_STATES.has(stateOf(job)) ? undefined : encode({ ...REVOKED_RECORD, taskId: id, result });
-    return CANCEL.run(
-      redis,
-      this.#keys,
-      { ...action, state, entry: entry && { ...entry, isStopping: true } },
-      writeRecord(fields),
-    );
+    const stopping = entry && { ...entry, isStopping: true };
+    return CANCEL.run(redis, this.#keys, { ...action, state, entry: stopping }, writeRecord(fields));
   }
 
   /** Fails a job whose message is gone. The caller must then end it. */
   fail(job: InspectedJob, result: WireException): Promise<boolean> {
     const { id } = job.stored;
-    const action = this.#action(
-      job,
-      { ...withoutExpiry(metaOf(this.#keys, id, job.known)), status: 'failed' },
-      'failed',
-    );
+    const meta = metaOf(this.#keys, id, job.known);
+    const action = this.#action(job, { ...withoutExpiry(meta), status: 'failed' }, 'failed');
     const { redis, encode } = this.#metas.writer();
     const record = { taskId: id, state: FAILURE, result, traceback: null, children: [] };
     return FAIL.run(redis, this.#keys, { ...action, state: stateOf(job) === SUCCESS ? undefined : encode(record) });
@@ -182,7 +175,7 @@ export class JobActions {
   }
 }
 
-export const REVOKED_RECORD = {
+const REVOKED_RECORD = {
   state: REVOKED,
   result: toWireException(new TaskRevokedError('revoked')),
   traceback: null,

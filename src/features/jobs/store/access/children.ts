@@ -1,9 +1,8 @@
 /** The calls that a job's steps have open. A job owns them, except those that it has only joined. */
-import { RedisReplyError } from '../../../../errors.ts';
 import { loads } from '../../../../protocol/serializers/json.ts';
-import type { RedisPort } from '../../../../redis/base/port.ts';
-import { NOTE_PREFIXES, RESULT_PREFIX, type ChildCall } from '../format/journal-fields.ts';
-import type { JobKeys } from '../format/keys.ts';
+import { orUndefined } from '../../../../util/values/or-undefined.ts';
+import { NOTE_PREFIXES, RESULT_PREFIX, type ChildCall, type JournalStore } from '../format/journal-fields.ts';
+import { nullIfCorrupt } from '../format/record.ts';
 import type { StoredJob } from './stored-job.ts';
 
 export type Revoke = (ids: string[], options?: { readonly terminate: boolean }) => Promise<unknown>;
@@ -17,28 +16,28 @@ const SCAN_COUNT = 1000;
 /** Matches the notes `calls` and `former`, so that one scan finds both. */
 const CALL_NOTES = 'celeriac:[cf][ao][lr][lm]*';
 
-interface Store {
-  readonly redis: RedisPort;
-  readonly keys: JobKeys;
-}
-
-export async function openCalls(store: Store, id: string): Promise<ChildCall[]> {
+export async function openCalls(store: JournalStore, id: string): Promise<ChildCall[]> {
   return (await unfinishedCalls(store, id)).open;
 }
 
 /** Returns the ids of the open calls, and of the failed ones that their steps would adopt or resume when they start again. */
-export async function neededCalls(store: Store, id: string): Promise<Record<'open' | 'failed', string[]>> {
+export async function neededCalls(store: JournalStore, id: string): Promise<Record<'open' | 'failed', string[]>> {
   const { open, failed } = await unfinishedCalls(store, id);
   return { open: open.map((call) => call.id), failed: failed.map((call) => call.id) };
 }
 
-async function unfinishedCalls({ redis, keys }: Store, id: string): Promise<Record<'open' | 'failed', ChildCall[]>> {
+async function unfinishedCalls(
+  { redis, keys }: JournalStore,
+  id: string,
+): Promise<Record<'open' | 'failed', ChildCall[]>> {
   const hash = keys.results(id);
   const found = { open: [] as ChildCall[], failed: [] as ChildCall[] };
   let cursor = '0';
   do {
-    const page = await redis.command('HSCAN', hash, cursor, 'MATCH', CALL_NOTES, 'COUNT', SCAN_COUNT).catch(noHash);
-    const [next, flat] = page as [string, string[]];
+    const page = await redis
+      .command('HSCAN', hash, cursor, 'MATCH', CALL_NOTES, 'COUNT', SCAN_COUNT)
+      .catch(nullIfCorrupt);
+    const [next, flat] = (page ?? ['0', []]) as [string, string[]];
     const steps = flat.flatMap((field, i) => {
       const note =
         i % 2 === 0 ? (['calls', 'former'] as const).find((each) => field.startsWith(NOTE_PREFIXES[each])) : undefined;
@@ -90,16 +89,8 @@ export async function cancelCalls(jobs: Jobs | null, revoke: Revoke, ids: readon
   if (cancelled.size > 0) await revoke([...cancelled], { terminate: true });
 }
 
+/** The job's next run reports a damaged journal. */
 function lastCall(text: string): ChildCall | undefined {
-  try {
-    const call = (loads(text) as ChildCall[]).at(-1);
-    return typeof call?.id === 'string' ? call : undefined;
-  } catch {
-    return undefined; // The job's next run reports a damaged journal.
-  }
-}
-
-function noHash(error: unknown): [string, string[]] {
-  if (error instanceof RedisReplyError && error.reply === 'WRONGTYPE') return ['0', []];
-  throw error;
+  const call = orUndefined(() => (loads(text) as ChildCall[]).at(-1));
+  return typeof call?.id === 'string' ? call : undefined;
 }

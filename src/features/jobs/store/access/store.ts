@@ -178,15 +178,8 @@ export class JobStore {
 
   /** Stops the tasks for which a job's steps wait, except those that belong to other callers. */
   async revokeChildren(id: string): Promise<void> {
-    await this.cancelCalls(await this.ownCalls(id));
-  }
-
-  async ownCalls(id: string): Promise<string[]> {
-    return (await openCalls(this, id)).flatMap((call) => (call.isJoined === true ? [] : call.id));
-  }
-
-  async cancelCalls(ids: readonly string[]): Promise<void> {
-    if (this.#revoke !== undefined) await cancelCalls(this, this.#revoke, ids);
+    const own = (await openCalls(this, id)).flatMap((call) => (call.isJoined === true ? [] : call.id));
+    if (this.#revoke !== undefined) await cancelCalls(this, this.#revoke, own);
   }
 
   async hasProgress(id: string): Promise<boolean> {

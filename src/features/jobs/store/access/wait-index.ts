@@ -7,6 +7,7 @@ import type { RedisPort } from '../../../../redis/base/port.ts';
 import * as reply from '../../../../redis/scripting/reply.ts';
 import { defineScript } from '../../../../redis/scripting/script.ts';
 import type { JobKeys } from '../format/keys.ts';
+import { scanIds } from './scan-ids.ts';
 
 export interface WaitFilter {
   readonly waitsFor?: WaitingStep['kind'] | undefined;
@@ -58,13 +59,7 @@ export class WaitIndex {
   async migrate(): Promise<void> {
     const [marker, running] = [this.#keys.index('has-waits'), this.#keys.index('status', 'running')];
     if ((await this.#redis.command('EXISTS', marker)) === 1) return;
-    let cursor = '0';
-    do {
-      const page = await this.#redis.command('ZSCAN', running, cursor, 'COUNT', SCAN_COUNT);
-      const [next, flat] = page as [string, string[]];
-      await this.sync(flat.filter((_, at) => at % 2 === 0));
-      cursor = next;
-    } while (cursor !== '0');
+    for await (const ids of scanIds(this.#redis, running, SCAN_COUNT)) await this.sync(ids);
     await this.#redis.command('SET', marker, '1');
   }
 }

@@ -12,6 +12,7 @@ import { headerValue, scopedKey, type ScopeConfig } from '../../../../protocol/s
 import { dumps } from '../../../../protocol/serializers/json.ts';
 import { acceptSet } from '../../../../protocol/serializers/serializers.ts';
 import { pyRepr } from '../../../../protocol/values/python-repr.ts';
+import { orUndefined } from '../../../../util/values/or-undefined.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -47,7 +48,8 @@ export function hashOf(config: ScopeConfig, { task, args, kwargs, headers }: Cal
 
 /** Returns the hash of values that have come in a message. */
 export function digestOf(values: readonly unknown[]): string {
-  return hash('sha256', textOf(values), 'hex').slice(0, HASH_LENGTH);
+  // Pickle and YAML carry values that JSON cannot, such as sets.
+  return hash('sha256', orUndefined(() => dumps(values)) ?? pyRepr(values), 'hex').slice(0, HASH_LENGTH);
 }
 
 /** Reads a call from its message. The decoded arguments of a run do not serve, because its handler may have changed them. */
@@ -55,12 +57,4 @@ export async function readCall(config: CallConfig, raw: string): Promise<Call> {
   const options = { accept: acceptSet(config.acceptContent), maxBytes: config.celeriacMaxMessageBytes };
   const { headers, body } = await readWholeMessage(raw, options);
   return { task: headers.task, args: body.args, kwargs: body.kwargs, headers: headers.custom };
-}
-
-function textOf(value: unknown): string {
-  try {
-    return dumps(value);
-  } catch {
-    return pyRepr(value); // Pickle and YAML carry values that JSON cannot, such as sets.
-  }
 }

@@ -2,6 +2,7 @@
 import type { SuspendedMessages } from '../../../../broker/places/suspended.ts';
 import type { WaitingStep } from '../../../../protocol/waits.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
+import { orUndefined } from '../../../../util/values/or-undefined.ts';
 
 /** The waits of a job that no worker is running. */
 export interface JobWaiting {
@@ -18,12 +19,8 @@ export interface WaitingRecord extends JobWaiting {
 
 /** Returns null for a missing or damaged record. */
 export function parseWaiting(text: string | null | undefined): WaitingRecord | null {
-  try {
-    const record: unknown = JSON.parse(text ?? 'null');
-    return isObjectNotArray(record) && Array.isArray(record['steps']) ? (record as unknown as WaitingRecord) : null;
-  } catch {
-    return null;
-  }
+  const record = orUndefined((): unknown => JSON.parse(text ?? 'null'));
+  return isObjectNotArray(record) && Array.isArray(record['steps']) ? (record as unknown as WaitingRecord) : null;
 }
 
 /** Makes a worker check a suspended job. Does nothing for any other job. */

@@ -21,12 +21,13 @@
  *
  * These are the fields of one call. backend/progress.ts keeps the calls apart that share a task id.
  */
-import { RedisReplyError } from '../../../../errors.ts';
 import type { TaskMeta } from '../../../../protocol/result-meta.ts';
 import type { WaitingStep } from '../../../../protocol/waits.ts';
 import type { STEP_STATES } from './step-states.ts';
 import type { RedisPort } from '../../../../redis/base/port.ts';
+import { orUndefined } from '../../../../util/values/or-undefined.ts';
 import type { JobKeys } from './keys.ts';
+import { nullIfCorrupt } from './record.ts';
 
 export const STEP_COUNT = 'celeriac:steps';
 export const RUN_FIELD = 'celeriac:run';
@@ -239,9 +240,11 @@ export function startOf({ order = 1, after = order - 1 }: Rank): number {
   return after;
 }
 
-/** Returns true if the step waits for another task. */
-function waitsForTask(step: JobStep): step is JobStep & { readonly taskId: string } {
-  return step.state === 'running' && step.taskId !== undefined;
+/** Returns the names of the steps around a step, innermost first. After a deploy, two can each name the other as its parent. */
+export function stepsAround(parent: string | undefined, parentOf: (name: string) => string | undefined): string[] {
+  const names: string[] = [];
+  for (let name = parent; name !== undefined && !names.includes(name); name = parentOf(name)) names.push(name);
+  return names;
 }
 
 /** Returns a step as users see it. @param isRunning - true if a worker is running the step's job */
@@ -249,18 +252,14 @@ export function shownStep(
   { order: _order, after: _after, firstFailure: _failure, isSuspended, ...step }: StepRecord,
   isRunning: boolean,
 ): JobStep {
-  const isAlive = isRunning || isSuspended === true || (step.kind ?? step.retryAt) !== undefined || waitsForTask(step);
+  const isAlive = isRunning || isSuspended === true || (step.kind ?? step.retryAt ?? step.taskId) !== undefined;
   return step.state === 'running' && !isAlive ? { ...step, state: 'interrupted' } : step;
 }
 
 /** Returns null for a missing or damaged record. A record never decides whether its step runs, only the order of a replay. */
 export function parseStep(text: string | null): StepRecord | null {
-  try {
-    const step = JSON.parse(text ?? 'null') as StepRecord | null;
-    return typeof step?.name === 'string' ? step : null;
-  } catch {
-    return null;
-  }
+  const step = orUndefined(() => JSON.parse(text ?? 'null') as StepRecord | null);
+  return typeof step?.name === 'string' ? step : null;
 }
 
 /** Returns the version under which a job has started, or null if it has neither a stored version nor a journal. */
@@ -292,16 +291,11 @@ export async function answeredAmong<Step extends Pick<JobStep, 'name' | 'kind'>>
   return waits.filter((_, at) => arrivals[at] != null);
 }
 
+export function readFields({ redis, keys }: JournalStore, id: string, fields: string[]): Promise<(string | null)[]> {
+  return readHash(redis, keys.results(id), fields);
+}
+
 /** A key that another program has overwritten has no fields. */
-export async function readFields(
-  { redis, keys }: JournalStore,
-  id: string,
-  fields: string[],
-): Promise<(string | null)[]> {
-  try {
-    return (await redis.command('HMGET', keys.results(id), ...fields)) as (string | null)[];
-  } catch (error) {
-    if (error instanceof RedisReplyError && error.reply === 'WRONGTYPE') return [];
-    throw error;
-  }
+export async function readHash(redis: RedisPort, key: string, fields: string[]): Promise<(string | null)[]> {
+  return ((await redis.command('HMGET', key, ...fields).catch(nullIfCorrupt)) ?? []) as (string | null)[];
 }

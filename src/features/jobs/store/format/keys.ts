@@ -101,17 +101,17 @@ export class JobKeys {
    * record.ts.
    */
   record(id: string): string {
-    return this.#own(`job:${id}`);
+    return `${this.#ownPrefix}job:${id}`;
   }
 
   /** Hash with the results of the items (loop iterations) that the job has processed up to its checkpoint. */
   results(id: string): string {
-    return this.#own(`job-results:${id}`);
+    return `${this.#ownPrefix}job-results:${id}`;
   }
 
   /** Stream with the audit log of changes made through the HTTP API. */
   get audit(): string {
-    return this.#own('audit');
+    return `${this.#ownPrefix}audit`;
   }
 
   /**
@@ -119,7 +119,7 @@ export class JobKeys {
    * job.
    */
   idempotency(owner: string, digest: string): string {
-    return this.#own(`idempotency:${owner}:${digest}`);
+    return `${this.#ownPrefix}idempotency:${owner}:${digest}`;
   }
 
   /**
@@ -135,7 +135,7 @@ export class JobKeys {
   index(by: 'all' | 'stopping' | 'has-tasks' | 'has-waits' | 'pruned' | 'kept'): string;
   index(by: 'status' | 'type' | 'user' | 'task' | 'waits' | 'step', value: string): string;
   index(by: string, value?: string): string {
-    return this.#own(`jobs:${value === undefined ? by : `${by}:${value}`}`);
+    return `${this.#ownPrefix}jobs:${value === undefined ? by : `${by}:${value}`}`;
   }
 
   /**
@@ -143,16 +143,12 @@ export class JobKeys {
    * or that another app has `passed` to it, and markers that the unfinished or failed jobs were `adopted`.
    */
   upkeep(name: 'turn' | 'searched' | 'unseen' | 'passed' | 'adopted', of: string): string {
-    return this.#own(`jobs:upkeep:${name}:${of}`);
+    return `${this.#ownPrefix}jobs:upkeep:${name}:${of}`;
   }
 
   /** The beginning of every key of the index. lua/index-job.lua completes the names of the sets. */
   get indexPrefix(): string {
-    return this.#own('jobs:');
-  }
-
-  #own(name: string): string {
-    return this.#ownPrefix + name;
+    return `${this.#ownPrefix}jobs:`;
   }
 }
 

@@ -15,10 +15,8 @@ export async function* fieldsWithEndedCalls(
   queue: string,
 ): AsyncGenerator<string[]> {
   for await (const page of messages.awaiting(queue)) {
-    const ended = await endedAmong(
-      backend,
-      page.flatMap(({ ids }) => ids),
-    );
+    const awaited = page.flatMap(({ ids }) => ids);
+    const ended = await endedAmong(backend, awaited);
     yield page.flatMap((message) => (message.ids.some((id) => ended.has(id)) ? message.field : []));
   }
 }

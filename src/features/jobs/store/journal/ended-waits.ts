@@ -53,7 +53,10 @@ export async function hasSteps(ports: Ports, task: SuspendedTask): Promise<boole
   return Object.keys(fields).length > 0;
 }
 
-export function progressOf({ backend, config }: Ports, { id, headers }: SuspendedTask): Progress {
+export function progressOf(
+  { backend, config }: Ports,
+  { id, headers }: Pick<SuspendedTask, 'id' | 'headers'>,
+): Progress {
   const call = (): string => inheritedCall(headers) ?? '';
   return new Progress({ id, keys: jobKeys(config), values: () => backend.values, call });
 }

@@ -3,9 +3,9 @@
  * steps to the record, with the start version (lua/keep-steps.lua). Each step is a list, which takes less than half the
  * memory of an object.
  */
-import { RedisReplyError } from '../../../../errors.ts';
-import { readStartVersion, readSteps, type JobStep, type JournalStore } from '../format/journal-fields.ts';
+import { readHash, readStartVersion, readSteps, type JobStep, type JournalStore } from '../format/journal-fields.ts';
 import { FIELD } from '../format/record.ts';
+import { orUndefined } from '../../../../util/values/or-undefined.ts';
 
 /** lua/keep-steps.lua has the same number. */
 const MAX_KEPT_STEPS = 100;
@@ -27,23 +27,18 @@ export async function readKeptSteps(
 ): Promise<{ readonly steps: JobStep[]; readonly startVersion: number | null }> {
   // A job is completed once its result is stored, which is before its end. In this order, one of the reads finds the steps.
   const [journal, version] = await Promise.all([readSteps(store, id), readStartVersion(store, id)]);
-  const [kept = null, keptVersion] = (await store.redis
-    .command('HMGET', store.keys.record(id), FIELD.steps, FIELD.startVersion)
-    .catch((error: unknown) => {
-      if (error instanceof RedisReplyError && error.reply === 'WRONGTYPE') return [];
-      throw error;
-    })) as (string | null)[];
+  const [kept = null, keptVersion] = await readHash(store.redis, store.keys.record(id), [
+    FIELD.steps,
+    FIELD.startVersion,
+  ]);
   const rows = kept === null ? (journal ?? []).slice(-MAX_KEPT_STEPS).map(rowOf) : parseRows(kept);
   return { steps: rows.map(stepOf), startVersion: Number(keptVersion) || (version ?? (kept === null ? null : 1)) };
 }
 
 /** Returns no rows for a damaged text. They are only displayed. */
 function parseRows(text: string): Row[] {
-  try {
-    return (JSON.parse(text) as Row[]).filter((row) => Array.isArray(row) && typeof row[0] === 'string');
-  } catch {
-    return [];
-  }
+  const rows = orUndefined((): unknown => JSON.parse(text));
+  return Array.isArray(rows) ? (rows as Row[]).filter((row) => Array.isArray(row) && typeof row[0] === 'string') : [];
 }
 
 function rowOf({ name, state, attempts, duration, startedAt, kind, taskId, parent }: JobStep): Row {

@@ -1,5 +1,6 @@
 /** Reads the outcome of one step from a job's journal, for display. A damaged one counts as missing. */
 import { loads } from '../../../../protocol/serializers/json.ts';
+import { orUndefined } from '../../../../util/values/or-undefined.ts';
 import {
   NOTE_PREFIXES,
   readFields,
@@ -36,10 +37,7 @@ export async function readChildFailure(
   return failure === 'timeout' ? undefined : failure;
 }
 
+/** Returns undefined for the empty text of a step that has returned nothing, too. */
 function decoded(text: string | null | undefined): unknown {
-  try {
-    return loads(text ?? '');
-  } catch {
-    return undefined; // Also for the empty text of a step that has returned nothing.
-  }
+  return orUndefined(() => loads(text ?? ''));
 }

@@ -7,6 +7,7 @@ import { isCancelled } from '../format/meta.ts';
 import { oldestIds } from './pruning.ts';
 import { readStatus, type JobStatus } from '../format/status.ts';
 import { nowIso, parseTimestamp, type JobStore, type StoredJob } from '../access/store.ts';
+import { scanIds } from '../access/scan-ids.ts';
 
 /** Number of jobs that are read together, and deleted concurrently. */
 const PAGE = 100;
@@ -90,11 +91,8 @@ export async function forgetOldJobs(store: JobStore, backend: Backend, old: OldJ
  */
 async function neededChildren(store: JobStore): Promise<Set<string>> {
   const needed = new Set<string>();
-  let cursor = '0';
-  do {
-    const page = await store.redis.command('ZSCAN', store.keys.index('kept'), cursor, 'COUNT', PAGE);
-    const [next, flat] = page as [string, string[]];
-    const calls = await Promise.all(flat.filter((_, i) => i % 2 === 0).map((id) => neededCalls(store, id)));
+  for await (const kept of scanIds(store.redis, store.keys.index('kept'), PAGE)) {
+    const calls = await Promise.all(kept.map((id) => neededCalls(store, id)));
     const ids = calls.flatMap(({ open, failed }) => [...open, ...failed]);
     for (let from = 0; from < ids.length; from += PAGE) {
       // A step follows its failed child from one successor to the next, and so needs them all.
@@ -102,8 +100,7 @@ async function neededChildren(store: JobStore): Promise<Set<string>> {
       const jobs = await Promise.all(children.map((child) => series(store, child, 'successors and restarts')));
       for (const { id } of jobs.flat()) needed.add(id);
     }
-    cursor = next;
-  } while (cursor !== '0');
+  }
   return needed;
 }
 

@@ -5,6 +5,7 @@ import { dumps } from '../../../../protocol/serializers/json.ts';
 import { READY_STATES, STARTED, WAITING_STATES } from '../../../../protocol/states.ts';
 import { withTimeout } from '../../../../util/async/with-timeout.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
+import { orUndefined } from '../../../../util/values/or-undefined.ts';
 import type { JobStore } from '../access/store.ts';
 import type { RecordChanges } from '../format/record.ts';
 
@@ -43,12 +44,9 @@ export async function keepLastProgress(
 /** Returns the fields of the record that keep this progress. */
 export function progressFields(progress: unknown): RecordChanges {
   if (!isObjectNotArray(progress)) return {};
-  try {
-    const whole = dumps(progress);
-    if (whole.length <= MAX_LENGTH) return { lastProgress: whole };
-  } catch {
-    // Another result serializer can store values that JSON cannot.
-  }
+  // Another result serializer can store values that JSON cannot.
+  const whole = orUndefined(() => dumps(progress));
+  if (whole !== undefined && whole.length <= MAX_LENGTH) return { lastProgress: whole };
   const { current, total, percentage, message } = progress;
   const numbers = Object.entries({ current, total, percentage }).filter(([, value]) => typeof value === 'number');
   const text = typeof message === 'string' && { message: message.slice(0, MAX_MESSAGE_LENGTH) };

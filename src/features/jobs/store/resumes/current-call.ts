@@ -6,7 +6,6 @@
  */
 import { isCallOfKey } from '../format/carrier.ts';
 import { NOTE_PREFIXES, OF_RUN, readFields } from '../format/journal-fields.ts';
-import type { JobMeta } from '../format/meta.ts';
 import { FIELD, nullIfCorrupt, readMessage, type MessageRecord } from '../format/record.ts';
 import type { JobStore } from '../access/store.ts';
 import { series } from './current-job.ts';
@@ -37,32 +36,22 @@ export async function hasLostProgress(store: JobStore, id: string): Promise<bool
 }
 
 /** Returns true if the job, or one that it has resumed, began with this call. */
-export function beganWith(store: JobStore, id: string, call: string): Promise<boolean> {
-  return someOfSeries(store, id, FIELD.firstCall, (key) => key !== null && isCallOfKey(call, key));
+export async function beganWith(store: JobStore, lastId: string, call: string): Promise<boolean> {
+  for (const { id } of await series(store, lastId, 'predecessors')) {
+    const [key] = await fieldsOf(store, id, FIELD.firstCall);
+    if (key != null && isCallOfKey(call, key)) return true;
+  }
+  return false;
 }
 
 /** Returns true if the job, or one that it has resumed, was sent as this task. */
-export function beganAs(store: JobStore, id: string, task: string): Promise<boolean> {
-  return someOfSeries(store, id, FIELD.firstCall, (_key, meta) => meta?.task_name === task);
+export async function beganAs(store: JobStore, id: string, task: string): Promise<boolean> {
+  return (await series(store, id, 'predecessors')).some(({ meta }) => meta?.task_name === task);
 }
 
 /** Returns true if a celeriac worker has started the job, or one that it has resumed. */
-export function hasRunOnCeleriac(store: JobStore, id: string): Promise<boolean> {
-  return someOfSeries(store, id, FIELD.startedAt, (time) => time !== null);
-}
-
-/** Tests a field of a job's record and its meta, and then those of each job that it has resumed. */
-async function someOfSeries(
-  store: JobStore,
-  lastId: string,
-  field: string,
-  test: (value: string | null, meta: JobMeta | null) => boolean,
-): Promise<boolean> {
-  for (const { id, meta } of await series(store, lastId, 'predecessors')) {
-    const [value = null] = await fieldsOf(store, id, field);
-    if (test(value, meta)) return true;
-  }
-  return false;
+export async function hasRunOnCeleriac(store: JobStore, id: string): Promise<boolean> {
+  return (await series(store, id, 'predecessors')).some(({ record }) => record?.startedAt != null);
 }
 
 async function fieldsOf({ redis, keys }: JobStore, id: string, ...fields: string[]): Promise<(string | null)[]> {

@@ -9,6 +9,7 @@ import { withCommand } from '../../../../util/values/command-advice.ts';
 import { shellWord } from '../../../../util/values/shell-word.ts';
 import type { JobStore } from '../access/store.ts';
 import {
+  stepsAround,
   NOTE_PREFIXES,
   parseStep,
   readSteps,
@@ -124,11 +125,7 @@ class FailedJournal {
   }
 
   #around(step: StepRecord): string[] {
-    const names: string[] = [];
-    // After a deploy, two steps can each name the other as its parent.
-    for (let name = step.parent; name !== undefined && !names.includes(name); name = this.#steps.get(name)?.parent)
-      names.push(name);
-    return names;
+    return stepsAround(step.parent, (name) => this.#steps.get(name)?.parent);
   }
 }
 
