@@ -26,6 +26,13 @@ const NO_SLOWER = {
   jobs: ':job',
   [`jobs with ${STEPS} steps`]: ':steps',
 };
+/** What is compared with BullMQ: the suffix of its contenders' ids, and the share of BullMQ's throughput to reach. */
+const BESIDE_BULLMQ = {
+  jobs: [':job', 0.65],
+  [`jobs with ${STEPS} steps`]: [':steps', 0.5],
+  'jobs with 3 children': [':children', 0.45],
+  'delay(), 100 at once': [':concurrent', 1],
+};
 /** A difference of up to this fraction counts as noise. */
 const NOISE = 0.05;
 
@@ -80,36 +87,22 @@ export function judge(traffic, turns, flat, kinds, idle) {
   const inDatabase = (name) =>
     kinds.find(({ id, contender, wrong }) => id === 'django-db' && contender === name && !wrong);
   const isRealistic = traffic === 'realistic';
+  const lead = isRealistic ? 1.2 : 1.3;
   const goals = [
     ...Object.entries(NO_SLOWER).map(([label, variant]) => ({
       goal: `${label}: no slower than the previous release`,
       value: ratio(turns, 'tasksPerSecond', `celeriac${variant}`, `previous${variant}`),
       isMet: (value) => value >= 1 - NOISE,
     })),
+    ...Object.entries(BESIDE_BULLMQ).map(([label, [variant, share]]) => ({
+      goal: `${label}, throughput: at least ${share}x BullMQ's`,
+      value: ratio(turns, 'tasksPerSecond', `celeriac${variant}`, `bullmq${variant}`),
+      isMet: (value) => value >= share,
+    })),
     {
-      goal: "jobs, throughput: at least a third of BullMQ's",
-      value: ratio(turns, 'tasksPerSecond', 'celeriac:job', 'bullmq:job'),
-      isMet: (value) => value >= 1 / 3,
-    },
-    {
-      goal: `jobs with ${STEPS} steps, throughput: at least 0.3x BullMQ's`,
-      value: ratio(turns, 'tasksPerSecond', 'celeriac:steps', 'bullmq:steps'),
-      isMet: (value) => value >= 0.3,
-    },
-    {
-      goal: "jobs with 3 children, throughput: at least 0.25x BullMQ's",
-      value: ratio(turns, 'tasksPerSecond', 'celeriac:children', 'bullmq:children'),
-      isMet: (value) => value >= 0.25,
-    },
-    {
-      goal: "delay(), 100 at once: at least 0.85x BullMQ's add",
-      value: ratio(turns, 'tasksPerSecond', 'celeriac:concurrent', 'bullmq:concurrent'),
-      isMet: (value) => value >= 0.85,
-    },
-    {
-      goal: "pool async, peak memory: at most 1.2x BullMQ's",
+      goal: "pool async, peak memory: at most BullMQ's",
       value: ratio(turns, 'peakMebibytes', 'celeriac', 'bullmq'),
-      isMet: (value) => value <= 1.2,
+      isMet: (value) => value <= 1,
     },
     {
       goal: 'pool async, promoted per task: below 1 kB',
@@ -124,9 +117,9 @@ export function judge(traffic, turns, flat, kinds, idle) {
       required: isRealistic,
     },
     {
-      goal: `pool async, throughput: ${isRealistic ? 'above' : 'at least 1.3x'} BullMQ's`,
+      goal: `pool async, throughput: at least ${lead}x BullMQ's`,
       value: ratio(turns, 'tasksPerSecond', 'celeriac', 'bullmq'),
-      isMet: (value) => (isRealistic ? value > 1 : value >= 1.3),
+      isMet: (value) => value >= lead,
       required: isRealistic,
     },
     {

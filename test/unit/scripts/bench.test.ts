@@ -8,8 +8,8 @@ const { markdown } = await script('bench/report');
 
 describe('the goals of the benchmark', () => {
   test.each([
-    ['steps', 300, "jobs with 5 steps, throughput: at least 0.3x BullMQ's", '0.30x'],
-    ['concurrent', 850, "delay(), 100 at once: at least 0.85x BullMQ's add", '0.85x'],
+    ['steps', 500, "jobs with 5 steps, throughput: at least 0.5x BullMQ's", '0.50x'],
+    ['concurrent', 1000, "delay(), 100 at once, throughput: at least 1x BullMQ's", '1.00x'],
   ])("%s needs %d a second beside BullMQ's 1,000", (kind, needed, goal, measured) => {
     const goalsAt = (tasksPerSecond: number): object[] => {
       const turns = new Map([
