@@ -44,11 +44,7 @@ export function timelineOf(
   nowMs: number,
 ): Timeline {
   const names = new Set(steps.map(({ name }) => name));
-  const inside = new Map<string | undefined, Step[]>();
-  for (const step of steps) {
-    const parent = step.parent !== undefined && names.has(step.parent) ? step.parent : undefined;
-    inside.set(parent, [...(inside.get(parent) ?? []), step]);
-  }
+  const inside = Map.groupBy(steps, ({ parent }) => (parent !== undefined && names.has(parent) ? parent : undefined));
   // The records of a failed or resumed job no longer change, so their open steps have no end.
   const isLive = status !== 'failed' && status !== 'resumed';
   const rows: StepRow[] = [];

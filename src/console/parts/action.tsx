@@ -188,13 +188,7 @@ export function detailsOf({ sent = [], refused = [] }: ActionResult): ComponentC
 }
 
 function idsByText(remarks: readonly { id: string; text: string }[]): [text: string, ids: string[]][] {
-  const groups = new Map<string, string[]>();
-  for (const { id, text } of remarks)
-    groups
-      .set(text, groups.get(text) ?? [])
-      .get(text)
-      ?.push(id);
-  return [...groups];
+  return [...Map.groupBy(remarks, ({ text }) => text)].map(([text, group]) => [text, group.map(({ id }) => id)]);
 }
 
 /**

@@ -2,11 +2,10 @@
 import { useEffect, useRef } from 'preact/hooks';
 import { path, revision, useApi } from '../api.ts';
 import type { Api, Job, Whereabouts } from '../documents.ts';
-import { shortId } from '../format.ts';
-import { link } from '../route.ts';
 import { Card, State } from './basics.tsx';
 import { JobActions } from './job-actions.tsx';
 import { labelOfJob, stateOfJob, successorSentences, waitText } from './job-parts.tsx';
+import { TaskLink } from './task-link.tsx';
 import { TaskActions } from './task-table.tsx';
 
 /** @param props.isFinal - true if a chord has counted that task's failure, and stays failed whatever becomes of it */
@@ -22,10 +21,7 @@ export function Blocker({ of, isFinal }: { of: NonNullable<Whereabouts['blocked_
   return (
     <Card title="Held up by" aside={!isFinal && actions}>
       <p class="empty">
-        <a href={link(isJob ? 'jobs' : 'tasks', id)}>
-          {name ?? 'task'} <span class="id">{shortId(id)}</span>
-        </a>{' '}
-        <State of={current ?? state ?? place} />{' '}
+        <TaskLink id={id} name={name ?? 'task'} isJob={isJob} /> <State of={current ?? state ?? place} />{' '}
         <span class="quiet">{job && [waitText(job), successorSentences(job)]}</span>
       </p>
     </Card>

@@ -4,8 +4,10 @@
  */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
-import { absolute, rate } from '../format.ts';
+import { absolute, count, rate } from '../format.ts';
+import { link } from '../route.ts';
 import { axisStart } from '../series.ts';
+import { counting } from './count.tsx';
 
 export interface Series {
   readonly label: string;
@@ -46,6 +48,30 @@ export function Chart(props: ChartProps) {
   const start = axisStart(props.series.map(({ values }) => values));
   const series = props.series.map((line) => ({ ...line, values: line.values.slice(start) }));
   return <Plot key={props.step} {...props} times={props.times.slice(start)} series={series} />;
+}
+
+type RunEnd = 'succeeded' | 'retried' | 'failed';
+
+interface RunsChartProps extends Pick<ChartProps, 'summary' | 'times' | 'step'> {
+  readonly valuesOf: (end: RunEnd) => Series['values'];
+  /** Limits the links to the tasks of this name. */
+  readonly name?: string;
+}
+
+/** Draws how many runs have ended in each way. */
+export function RunsChart(props: RunsChartProps) {
+  const runs = (label: RunEnd, tone: string, step: string): Series => ({
+    label,
+    tone,
+    values: props.valuesOf(label),
+    linkTo: (interval, value) => counting(link('tasks', { name: props.name, step, ...interval }), value ?? 0),
+  });
+  const series = [
+    runs('succeeded', 'good', 'SUCCESS'),
+    runs('retried', 'warn', 'RETRY'),
+    runs('failed', 'bad', 'FAILURE'),
+  ];
+  return <Chart {...props} format={count} isWhole isSum series={series} />;
 }
 
 function Plot(props: ChartProps) {

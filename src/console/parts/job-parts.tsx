@@ -1,10 +1,11 @@
 /** Parts that the list of jobs and a job's page share. */
 import type { Job } from '../documents.ts';
 import { absolute, shortId } from '../format.ts';
-import { link, type Route } from '../route.ts';
+import type { Route } from '../route.ts';
 import { Warning } from './action.tsx';
 import { State } from './basics.tsx';
 import { Advice } from './sentence.tsx';
+import { TaskLink } from './task-link.tsx';
 
 export const labelOfJob = ({ job_id, task_name }: Job): string => `${task_name ?? 'job'} ${shortId(job_id)}`;
 
@@ -30,7 +31,7 @@ export function successorsOf({ resumed_as, restarted_as, replaced_by_restart }: 
 export const successorSentences = (job: Job) =>
   successorsOf(job).map(({ verb, id }) => (
     <>
-      It was {verb} as <JobLink id={id} />.{' '}
+      It was {verb} as <TaskLink id={id} isJob />.{' '}
     </>
   ));
 
@@ -48,12 +49,6 @@ export function Refusals({ job }: { job: Job }) {
       ),
   );
 }
-
-export const JobLink = ({ id }: { id: string }) => (
-  <a href={link('jobs', id)}>
-    job <span class="id">{shortId(id)}</span>
-  </a>
-);
 
 const WAITS = { call: 'Waits for a task', sleep: 'Sleeps', value: 'Waits for a value' };
 

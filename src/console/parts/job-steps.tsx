@@ -3,11 +3,11 @@ import { Fragment } from 'preact';
 import { useContext, useState } from 'preact/hooks';
 import type { Job } from '../documents.ts';
 import { absolute, count, duration, shortId } from '../format.ts';
-import { link } from '../route.ts';
 import { errorOfStep, shortened, timelineOf, type StepRow } from '../step-rows.ts';
 import { Caller } from './action.tsx';
 import { Card, State, toneOf } from './basics.tsx';
 import { ChildFailure, mayHaveResult, StepResult } from './step-outcomes.tsx';
+import { TaskLink } from './task-link.tsx';
 
 /** So many rows fit on a laptop's screen below the head of the page. */
 const FIRST_ROWS = 10;
@@ -132,11 +132,10 @@ function Remarks({ row: { step, state }, childJobs }: { row: StepRow; childJobs:
 /** The role `user` has no pages of tasks, but owns the child jobs of its jobs. */
 function ChildLink({ id, isJob }: { id: string; isJob: boolean }) {
   const { role } = useContext(Caller);
-  const label = (
-    <>
-      {isJob ? 'job' : 'task'} <span class="id">{shortId(id)}</span>
-    </>
+  if (isJob || role !== 'user') return <TaskLink id={id} isJob={isJob} />;
+  return (
+    <span class="quiet">
+      task <span class="id">{shortId(id)}</span>
+    </span>
   );
-  if (!isJob && role === 'user') return <span class="quiet">{label}</span>;
-  return <a href={link(isJob ? 'jobs' : 'tasks', id)}>{label}</a>;
 }

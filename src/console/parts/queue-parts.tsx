@@ -10,6 +10,7 @@ import { Count } from './count.tsx';
 import { Menu } from './menu.tsx';
 import { Sentence } from './sentence.tsx';
 import { Sparkline } from './sparkline.tsx';
+import type { Column } from './table.tsx';
 
 export const waitingIn = ({ queued, limited }: Queue): number => queued + limited;
 
@@ -25,16 +26,42 @@ export function worstFirst(queues: readonly Queue[], conditions: readonly Condit
   );
 }
 
+export const NO_QUEUES = 'There is no queue yet. A queue appears when a task is sent to it, or a worker consumes it.';
+
+/** Returns the columns that the overview shares with the list of queues. */
+export function queueColumns(conditions: readonly Condition[], trendOf: (queue: Queue) => QueueTrend | undefined) {
+  return {
+    name: {
+      title: 'Queue',
+      kind: 'wide',
+      cell: (queue) => <QueueStatus queue={queue} conditions={conditions} />,
+      sortBy: ({ name }) => name,
+    },
+    longestWait: {
+      title: 'Longest wait',
+      kind: 'number',
+      cell: (queue) => <LongestWait queue={queue} />,
+      sortBy: ({ oldest_seconds }) => oldest_seconds,
+    },
+    trend: { title: 'Trend', cell: (queue) => <DepthSparkline name={queue.name} trend={trendOf(queue)} /> },
+    untilEmpty: {
+      title: 'Until empty',
+      kind: 'number',
+      cell: (queue) => <TimeUntilEmpty queue={queue} trend={trendOf(queue)} />,
+    },
+  } satisfies Record<string, Column<Queue>>;
+}
+
 /** A queue's name, with the reason if its tasks do not start. */
-export function QueueStatus({ queue, conditions }: { queue: Queue; conditions: readonly Condition[] }) {
+function QueueStatus({ queue, conditions }: { queue: Queue; conditions: readonly Condition[] }) {
   const { name, paused_since, consumers } = queue;
   const isStalled = conditionsOf(conditions, 'queue', name).some(({ kind }) => kind === 'stalled-queue');
   const status = paused_since === null ? (consumers.length === 0 ? 'no consumer' : isStalled && 'stalled') : 'paused';
   return (
-    <>
+    <div class="lines">
       <QueueLink name={name} />{' '}
       {status && <State of={status} isQuiet={status === 'no consumer' && waitingIn(queue) === 0} />}
-    </>
+    </div>
   );
 }
 
@@ -54,7 +81,7 @@ export function WaitingCount({ queue, state }: { queue: Queue; state: WaitingSta
 }
 
 /** The age of a queue's oldest message. Python's messages have no send time, so theirs counts from when they were first seen. */
-export function LongestWait({ queue }: { queue: Queue }) {
+function LongestWait({ queue }: { queue: Queue }) {
   const { name, oldest_seconds: seconds, oldest_is_exact: isExact, queued } = queue;
   if (seconds !== null && (isExact || seconds > 0))
     return (
@@ -73,7 +100,7 @@ export const rateLink = (queue: string, direction: 'in' | 'out'): string =>
   direction === 'in' ? waitingLink(queue, 'due') : link('tasks', { step: 'STARTED', queue, since: '5m' });
 
 /** A queue's depth over time. It links to the queue's page, whose chart links each point. */
-export function DepthSparkline({ name, trend }: { name: string; trend: QueueTrend | undefined }) {
+function DepthSparkline({ name, trend }: { name: string; trend: QueueTrend | undefined }) {
   return (
     <a href={link('queues', name)}>
       <Sparkline values={trend?.series.depth ?? []} label={`Depth of ${name}`} />

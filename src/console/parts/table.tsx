@@ -21,6 +21,9 @@ export interface Column<Row> {
   readonly sortBy?: (row: Row) => number | string | null;
 }
 
+/** Returns the column for a table that has only the first rows of a list, where sorting would mislead. */
+export const unsorted = <Row,>({ sortBy: _, ...column }: Column<Row>): Column<Row> => column;
+
 interface Selection<Row> {
   /** Names the row for screen readers. */
   readonly labelOf: (row: Row) => string;

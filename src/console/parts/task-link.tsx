@@ -9,10 +9,10 @@ interface Named {
 /** Names a task in the title of a dialog, and for screen readers. */
 export const labelOfTask = ({ id, name }: Named): string => `${name ?? 'task'} ${shortId(id)}`;
 
-export function TaskLink({ id, name }: Named) {
+export function TaskLink({ id, name, isJob = false }: { id: string; name?: string | null; isJob?: boolean }) {
   return (
-    <a href={link('tasks', id)}>
-      {name ?? 'task'} <span class="id">{shortId(id)}</span>
+    <a href={link(isJob ? 'jobs' : 'tasks', id)}>
+      {name ?? (isJob ? 'job' : 'task')} <span class="id">{shortId(id)}</span>
     </a>
   );
 }

@@ -153,25 +153,10 @@ function WaitingTable({ tasks, empty }: { tasks: readonly WaitingTask[]; empty: 
   );
 }
 
-function WaitsFor({
-  task: {
-    state,
-    queue,
-    eta,
-    ahead,
-    worker,
-    is_in_worker,
-    is_worker_lost,
-    is_revoked,
-    is_expired,
-    can_start,
-    waiting_steps: steps,
-  },
-}: {
-  task: WaitingTask;
-}) {
-  if (is_revoked || is_expired) return <>a worker to discard it</>;
-  if (is_worker_lost)
+function WaitsFor({ task }: { task: WaitingTask }) {
+  const { state, queue, eta, ahead, worker, waiting_steps: steps } = task;
+  if (task.is_revoked || task.is_expired) return <>a worker to discard it</>;
+  if (task.is_worker_lost)
     return (
       <>
         another worker
@@ -186,12 +171,12 @@ function WaitsFor({
   // The list knows only where a message is, so it cannot name the limit. The task's page asks the workers for that.
   if (state === 'limited') return <>a limit or its turn</>;
   if (state === 'reserved') return <>{worker ?? 'its worker'} to start it</>;
-  if (state === 'queued' && !can_start)
+  if (state === 'queued' && !task.can_start)
     return ahead ? <a href={linkToAhead(ahead, { queue, state })}>{count(ahead)} ahead of it</a> : <>a worker</>;
   return (
     <>
       its time, <RelativeTime time={eta} />
-      {is_in_worker && (
+      {task.is_in_worker && (
         <div class="quiet lines aside">{worker ?? 'a Python worker'} keeps it in memory, so it cannot be run now</div>
       )}
     </>

@@ -3,6 +3,7 @@ import type { Worker } from '../documents.ts';
 import { count, pluralize } from '../format.ts';
 import { link } from '../route.ts';
 import { Count } from './count.tsx';
+import type { Column } from './table.tsx';
 
 /** Names the workers that no table lists, because they did not reply and are not yet known to be lost. */
 export function SilentWorkers({ names }: { names: readonly string[] }) {
@@ -23,7 +24,23 @@ export function WorkerLink({ worker: { name, processes } }: { worker: Worker }) 
   );
 }
 
-export function RunningCount({ worker: { name, running, concurrency } }: { worker: Worker }) {
+/** The numbers of running and accepted tasks. They are left out for a lost worker. */
+export const loadColumns: readonly Column<Worker>[] = [
+  {
+    title: 'Running',
+    kind: 'number',
+    cell: (worker) => worker.lost_since === null && <RunningCount worker={worker} />,
+    sortBy: ({ running }) => running,
+  },
+  {
+    title: 'Accepted',
+    kind: 'number',
+    cell: (worker) => worker.lost_since === null && <AcceptedCount worker={worker} />,
+    sortBy: ({ accepted }) => accepted,
+  },
+];
+
+function RunningCount({ worker: { name, running, concurrency } }: { worker: Worker }) {
   const tasks = <Count of={running} href={link('running', { worker: name })} />;
   if (concurrency !== null && running > concurrency) {
     return (
@@ -40,7 +57,7 @@ export function RunningCount({ worker: { name, running, concurrency } }: { worke
 }
 
 /** A worker accepts a task when it starts it, and counts from its own start. */
-export function AcceptedCount({ worker: { name, accepted, processes } }: { worker: Worker }) {
+function AcceptedCount({ worker: { name, accepted, processes } }: { worker: Worker }) {
   const since = processes[0]?.started ?? undefined;
   return <Count of={accepted} href={link('tasks', { step: 'STARTED', worker: name, since })} />;
 }

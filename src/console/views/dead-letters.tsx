@@ -1,14 +1,16 @@
 import { post, query, useApi } from '../api.ts';
 import type { ActionResult, Api, DeadLetter } from '../documents.ts';
-import { count, pluralize, shortId } from '../format.ts';
+import { count, pluralize } from '../format.ts';
 import { Action, linked } from '../parts/action.tsx';
 import { Empty, Loaded, Page, RelativeTime } from '../parts/basics.tsx';
 import { linkToTasks, Shortfall } from '../parts/count.tsx';
 import { ActiveFilters, Pager, TextFilter, useSuggestions } from '../parts/filters.tsx';
 import { Menu } from '../parts/menu.tsx';
+import { QueueLink } from '../parts/queue-parts.tsx';
 import { Scope } from '../parts/scope.tsx';
 import { Advice } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
+import { TaskLink } from '../parts/task-link.tsx';
 import { ANY_TIME, link, type Route } from '../route.ts';
 
 export function DeadLetters({ params: { queue, cursor } }: Route) {
@@ -65,13 +67,7 @@ function LetterTable({ letters }: { letters: readonly DeadLetter[] }) {
           title: 'Task',
           kind: 'name',
           cell: ({ task, task_id: id }) =>
-            id === null ? (
-              (task ?? 'Unreadable message')
-            ) : (
-              <a href={link('tasks', id)}>
-                {task ?? 'unknown'} <span class="id">{shortId(id)}</span>
-              </a>
-            ),
+            id === null ? (task ?? 'Unreadable message') : <TaskLink id={id} name={task ?? 'unknown'} />,
         },
         {
           title: 'Reason',
@@ -89,10 +85,7 @@ function LetterTable({ letters }: { letters: readonly DeadLetter[] }) {
             </div>
           ),
         },
-        {
-          title: 'Queue',
-          cell: ({ queue }) => (queue === '' ? 'unknown' : <a href={link('queues', queue)}>{queue}</a>),
-        },
+        { title: 'Queue', cell: ({ queue }) => (queue === '' ? 'unknown' : <QueueLink name={queue} />) },
         { title: 'Arrived', kind: 'number', cell: ({ time }) => <RelativeTime time={time} /> },
         { title: 'Actions', kind: 'end', cell: (letter) => <LetterActions letters={[letter]} on={labelOf(letter)} /> },
       ]}

@@ -82,13 +82,8 @@ export function DepartedWorkerView({ id, params: { cursor } }: Route) {
   );
 }
 
-function ReceivedTasks({
-  worker: { id, name, unknowns },
-  cursor,
-}: {
-  worker: DepartedWorker;
-  cursor: string | undefined;
-}) {
+function ReceivedTasks({ worker, cursor }: { worker: DepartedWorker; cursor: string | undefined }) {
+  const { id, name, unknowns } = worker;
   const page = useApi<Api<'ReceivedTaskList'>>(
     path`history/workers/${id}/tasks` + query({ offset: cursor, limit: String(PAGE_SIZE) }),
     5000,
@@ -130,13 +125,8 @@ function ReceivedTasks({
   );
 }
 
-function Fate({
-  task: { id, state, note, worker, exception, is_job: isJob },
-  departed,
-}: {
-  task: Api<'ReceivedTaskList'>['tasks'][number];
-  departed: string;
-}) {
+function Fate({ task, departed }: { task: Api<'ReceivedTaskList'>['tasks'][number]; departed: string }) {
+  const { id, state, note, worker, exception, is_job: isJob } = task;
   const successor = worker !== null && worker !== departed && `Worker ${worker} took it over.`;
   const job = isJob && <a href={link('jobs', id)}>Open job</a>;
   // The task's own note would repeat the page's header in each row, so show a shorter text.

@@ -2,24 +2,16 @@
 import { useContext } from 'preact/hooks';
 import { path, useApi } from '../api.ts';
 import type { Api, Job, Whereabouts } from '../documents.ts';
-import { absolute, duration, formatValue, shortId } from '../format.ts';
+import { absolute, duration, formatValue } from '../format.ts';
 import { Caller } from '../parts/action.tsx';
 import { Card, Code, DetailList, Loaded, Page, RelativeTime } from '../parts/basics.tsx';
 import { JobActions } from '../parts/job-actions.tsx';
-import {
-  JobLink,
-  JobState,
-  labelOfJob,
-  Progress,
-  Refusals,
-  successorSentences,
-  waitText,
-} from '../parts/job-parts.tsx';
+import { JobState, labelOfJob, Progress, Refusals, successorSentences, waitText } from '../parts/job-parts.tsx';
 import { JobSteps } from '../parts/job-steps.tsx';
 import { Scope } from '../parts/scope.tsx';
-import { isEmpty } from '../parts/task-link.tsx';
+import { isEmpty, TaskLink } from '../parts/task-link.tsx';
 import { Explanation, remediesOf, SEARCH_EVERY_MS } from '../parts/whereabouts.tsx';
-import { link, type Route } from '../route.ts';
+import type { Route } from '../route.ts';
 import { hasError } from '../step-rows.ts';
 import { TaskView } from './task.tsx';
 
@@ -93,7 +85,7 @@ export function JobView(route: Route) {
         <DetailList
           items={{
             Id: <code>{id}</code>,
-            Parent: links?.parent && <ParentLink {...links.parent} />,
+            Parent: links?.parent && <TaskLink id={links.parent.id} isJob={links.parent.is_job} />,
             Arguments: argumentText(given?.args),
             Keywords: argumentText(given?.kwargs),
             Progress: job.progress && <Progress job={job} />,
@@ -102,7 +94,7 @@ export function JobView(route: Route) {
             Worker: job.worker,
             Created: job.created_at && <RelativeTime time={job.created_at} />,
             [job.resumed_from === null ? 'Restarts' : 'Resumes']: job.original_job_id && (
-              <JobLink id={job.original_job_id} />
+              <TaskLink id={job.original_job_id} isJob />
             ),
             Result: job.result === null ? null : <code>{formatValue(job.result)}</code>,
           }}
@@ -161,14 +153,6 @@ function durationOf({ status, started_at, completed_at }: Job): string | null {
   const since = (endMs: number): string => duration(Math.max(0, endMs - Date.parse(started_at)) / 1000);
   if (completed_at !== null) return `after ${since(Date.parse(completed_at))}`;
   return status === 'running' ? `started ${since(Date.now())} ago` : null;
-}
-
-function ParentLink({ id, is_job: isJob }: NonNullable<Api<'JobLinksDocument'>['parent']>) {
-  return (
-    <a href={link(isJob ? 'jobs' : 'tasks', id)}>
-      {isJob ? 'job' : 'task'} <span class="id">{shortId(id)}</span>
-    </a>
-  );
 }
 
 const argumentText = (text: string | null | undefined) => (text == null || isEmpty(text) ? null : <code>{text}</code>);

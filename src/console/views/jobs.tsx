@@ -1,14 +1,15 @@
 import { query, useApi } from '../api.ts';
-import type { Api } from '../documents.ts';
-import { pluralize, shortId } from '../format.ts';
+import type { Api, Job } from '../documents.ts';
+import { pluralize } from '../format.ts';
 import { Loaded, Page, RelativeTime } from '../parts/basics.tsx';
 import { ActiveFilters, optionsOf, Pager, SelectFilter, TextFilter } from '../parts/filters.tsx';
 import { JobActions } from '../parts/job-actions.tsx';
 import { JobArguments } from '../parts/job-arguments.tsx';
-import { JobLink, JobState, labelOfJob, Progress, successorsOf, waitText } from '../parts/job-parts.tsx';
+import { JobState, labelOfJob, Progress, successorsOf, waitText } from '../parts/job-parts.tsx';
 import { SettingLink } from '../parts/sentence.tsx';
 import { Table } from '../parts/table.tsx';
-import { link, type Route } from '../route.ts';
+import { TaskLink } from '../parts/task-link.tsx';
+import type { Route } from '../route.ts';
 
 const STATUSES = ['pending', 'scheduled', 'running', 'paused', 'resumed', 'completed', 'failed', 'cancelled'];
 const STATUS_OPTIONS = optionsOf(STATUSES);
@@ -53,66 +54,64 @@ export function Jobs({ params }: Route) {
         <Loaded from={page}>
           {({ jobs, next_cursor }) => (
             <>
-              <Table
-                label="Jobs"
-                rows={jobs}
-                keyOf={({ job_id }) => job_id}
-                empty={
-                  query(filters) !== '' ? (
-                    <>
-                      No jobs match these filters. <ActiveFilters />
-                    </>
-                  ) : (
-                    <>
-                      No jobs found. Give a task the option <SettingLink name="job">job: true</SettingLink>, or create a
-                      job with <a href="docs">the API</a>.
-                    </>
-                  )
-                }
-                selection={{
-                  labelOf: labelOfJob,
-                  isForUsers: true,
-                  actions: (selected) => <JobActions jobs={selected} on={pluralize(selected.length, 'job')} />,
-                }}
-                columns={[
-                  { title: 'Status', cell: (job) => <JobState job={job} /> },
-                  {
-                    title: 'Job',
-                    kind: 'name',
-                    cell: (job) => (
-                      <a href={link('jobs', job.job_id)}>
-                        {job.task_name ?? 'unknown'} <span class="id">{shortId(job.job_id)}</span>
-                      </a>
-                    ),
-                  },
-                  { title: 'Arguments', kind: 'wide', cell: (job) => <JobArguments job={job} /> },
-                  {
-                    title: 'Progress',
-                    kind: 'wide',
-                    cell: (job) => {
-                      const next = successorsOf(job).at(-1);
-                      if (next === undefined) return <Progress job={job} note={waitText(job, params)} />;
-                      return (
-                        <>
-                          {next.verb} as <JobLink id={next.id} />
-                        </>
-                      );
-                    },
-                  },
-                  { title: 'Owner', cell: ({ user_id }) => user_id ?? '–' },
-                  {
-                    title: 'Created',
-                    kind: 'number',
-                    cell: ({ created_at }) => <RelativeTime time={created_at} />,
-                  },
-                  { title: 'Actions', kind: 'end', cell: (job) => <JobActions jobs={[job]} on={labelOfJob(job)} /> },
-                ]}
-              />
+              <JobTable jobs={jobs} filters={filters} />
               <Pager cursor={cursor} next={next_cursor} />
             </>
           )}
         </Loaded>
       </div>
     </Page>
+  );
+}
+
+function JobTable({ jobs, filters }: { jobs: readonly Job[]; filters: Route['params'] }) {
+  return (
+    <Table
+      label="Jobs"
+      rows={jobs}
+      keyOf={({ job_id }) => job_id}
+      empty={
+        query(filters) !== '' ? (
+          <>
+            No jobs match these filters. <ActiveFilters />
+          </>
+        ) : (
+          <>
+            No jobs found. Give a task the option <SettingLink name="job">job: true</SettingLink>, or create a job with{' '}
+            <a href="docs">the API</a>.
+          </>
+        )
+      }
+      selection={{
+        labelOf: labelOfJob,
+        isForUsers: true,
+        actions: (selected) => <JobActions jobs={selected} on={pluralize(selected.length, 'job')} />,
+      }}
+      columns={[
+        { title: 'Status', cell: (job) => <JobState job={job} /> },
+        {
+          title: 'Job',
+          kind: 'name',
+          cell: (job) => <TaskLink id={job.job_id} name={job.task_name ?? 'unknown'} isJob />,
+        },
+        { title: 'Arguments', kind: 'wide', cell: (job) => <JobArguments job={job} /> },
+        {
+          title: 'Progress',
+          kind: 'wide',
+          cell: (job) => {
+            const next = successorsOf(job).at(-1);
+            if (next === undefined) return <Progress job={job} note={waitText(job, filters)} />;
+            return (
+              <>
+                {next.verb} as <TaskLink id={next.id} isJob />
+              </>
+            );
+          },
+        },
+        { title: 'Owner', cell: ({ user_id }) => user_id ?? '–' },
+        { title: 'Created', kind: 'number', cell: ({ created_at }) => <RelativeTime time={created_at} /> },
+        { title: 'Actions', kind: 'end', cell: (job) => <JobActions jobs={[job]} on={labelOfJob(job)} /> },
+      ]}
+    />
   );
 }

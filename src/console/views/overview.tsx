@@ -4,23 +4,15 @@ import type { Api, Counts, Queue, Worker } from '../documents.ts';
 import { bytes, count, pluralize, duration } from '../format.ts';
 import { Card, Empty, Loaded, Page, RelativeTime, State, Steady } from '../parts/basics.tsx';
 import { Health, useConditions, Verdict } from '../parts/conditions.tsx';
-import { Count, CountFigure, counting, Figure } from '../parts/count.tsx';
-import { Chart, type Series } from '../parts/chart.tsx';
+import { Count, CountFigure, Figure } from '../parts/count.tsx';
+import { Chart, RunsChart, type Series } from '../parts/chart.tsx';
 import { CoverageNotes, wasWatched } from '../parts/coverage.tsx';
 import { ErrorGroups } from '../parts/error-groups.tsx';
 import { SelectFilter } from '../parts/filters.tsx';
-import {
-  DepthSparkline,
-  LongestWait,
-  QueueStatus,
-  TimeUntilEmpty,
-  waitingIn,
-  waitingLink,
-  worstFirst,
-} from '../parts/queue-parts.tsx';
-import { Table } from '../parts/table.tsx';
+import { NO_QUEUES, queueColumns, waitingIn, waitingLink, worstFirst } from '../parts/queue-parts.tsx';
+import { Table, unsorted } from '../parts/table.tsx';
 import { figureColumns } from '../parts/task-figures.tsx';
-import { AcceptedCount, RunningCount, SilentWorkers, WorkerLink } from '../parts/worker-parts.tsx';
+import { loadColumns, SilentWorkers, WorkerLink } from '../parts/worker-parts.tsx';
 import { link, type Route } from '../route.ts';
 import { useSteady } from '../steady.ts';
 import { runningColumns, runningIn } from './running.tsx';
@@ -189,7 +181,7 @@ function LongestRunning({ workers }: { workers: readonly Worker[] }) {
         rows={rows.slice(0, ROWS_SHOWN)}
         keyOf={({ key }) => key}
         empty="No task is running."
-        columns={runningColumns.map(({ sortBy: _, ...column }) => column)}
+        columns={runningColumns.map(unsorted)}
       />
     </Card>
   );
@@ -205,32 +197,17 @@ function valuesOf(counts: Counts, name: 'succeeded' | 'retried' | 'failed' | 'wa
 const timesOf = ({ minutes }: Counts): number[] => minutes.map(({ time }) => Date.parse(time) / 1000);
 
 function Throughput({ counts }: { counts: Counts }) {
-  const [succeeded, failed, retried] = [
-    totalOf(counts, 'succeeded'),
-    totalOf(counts, 'failed'),
-    totalOf(counts, 'retried'),
-  ];
-  const runs = (label: 'succeeded' | 'retried' | 'failed', tone: string, step: string): Series => ({
-    label,
-    tone,
-    values: valuesOf(counts, label),
-    linkTo: (interval, value) => counting(link('tasks', { step, ...interval }), value ?? 0),
-  });
+  const succeeded = totalOf(counts, 'succeeded');
+  const failed = totalOf(counts, 'failed');
+  const retried = totalOf(counts, 'retried');
   if (useSteady(succeeded + failed + retried === 0))
     return <Empty>No finished task is recorded for this period.</Empty>;
   return (
-    <Chart
+    <RunsChart
       summary={`${pluralize(succeeded, 'task')} succeeded, ${count(failed)} failed, ${count(retried)} were retried`}
       times={timesOf(counts)}
       step={60}
-      format={count}
-      isWhole
-      isSum
-      series={[
-        runs('succeeded', 'good', 'SUCCESS'),
-        runs('retried', 'warn', 'RETRY'),
-        runs('failed', 'bad', 'FAILURE'),
-      ]}
+      valuesOf={(end) => valuesOf(counts, end)}
     />
   );
 }
@@ -321,39 +298,23 @@ function RunTimes({ period }: { period: string }) {
 function QueueDepths({ queues, period }: { queues: readonly Queue[]; period: string }) {
   const trends = useApi<Api<'QueueStatistics'>>(`statistics/queues${query({ period })}`, 5000).data?.queues;
   const conditions = useConditions();
-  const trendOf = ({ name }: Queue) => trends?.find((trend) => trend.name === name);
+  const columns = queueColumns(conditions, ({ name }) => trends?.find((trend) => trend.name === name));
   return (
     <Table
       label="Queues"
       rows={worstFirst(queues, conditions).slice(0, QUEUES_SHOWN)}
       keyOf={({ name }) => name}
-      empty="There is no queue yet. A queue appears when a task is sent to it, or a worker consumes it."
+      empty={NO_QUEUES}
       columns={[
-        {
-          title: 'Queue',
-          kind: 'wide',
-          cell: (queue) => (
-            <div class="lines">
-              <QueueStatus queue={queue} conditions={conditions} />
-            </div>
-          ),
-        },
+        unsorted(columns.name),
         {
           title: 'Waiting',
           kind: 'number',
           cell: (queue) => <Count of={waitingIn(queue)} href={waitingLink(queue.name, 'due')} />,
         },
-        { title: 'Longest wait', kind: 'number', cell: (queue) => <LongestWait queue={queue} /> },
-        {
-          title: 'Trend',
-          kind: 'number',
-          cell: (queue) => <DepthSparkline name={queue.name} trend={trendOf(queue)} />,
-        },
-        {
-          title: 'Until empty',
-          kind: 'number',
-          cell: (queue) => <TimeUntilEmpty queue={queue} trend={trendOf(queue)} />,
-        },
+        unsorted(columns.longestWait),
+        { ...columns.trend, kind: 'number' },
+        columns.untilEmpty,
       ]}
     />
   );
@@ -386,16 +347,7 @@ function WorkerLoads({ workers }: { workers: readonly Worker[] }) {
               </>
             ),
         },
-        {
-          title: 'Running',
-          kind: 'number',
-          cell: (worker) => worker.lost_since === null && <RunningCount worker={worker} />,
-        },
-        {
-          title: 'Accepted',
-          kind: 'number',
-          cell: (worker) => worker.lost_since === null && <AcceptedCount worker={worker} />,
-        },
+        ...loadColumns.map(unsorted),
       ]}
     />
   );

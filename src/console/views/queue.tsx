@@ -90,15 +90,8 @@ export function QueueView({ id: name, params }: Route) {
   );
 }
 
-function Charts({
-  trend: { name: queue, series, rates },
-  start,
-  step,
-}: {
-  trend: QueueTrend;
-  start: number;
-  step: number;
-}) {
+function Charts({ trend, start, step }: { trend: QueueTrend; start: number; step: number }) {
+  const { name: queue, series, rates } = trend;
   const times = series.depth.map((_depth, at) => start + at * step);
   const depths = series.depth.filter((depth) => depth !== null);
   const [first, last] = [depths[0], depths.at(-1)];

@@ -6,13 +6,11 @@ import { useConditions } from '../parts/conditions.tsx';
 import { Count } from '../parts/count.tsx';
 import {
   countOf,
-  DepthSparkline,
-  LongestWait,
+  NO_QUEUES,
   QueueActions,
-  QueueStatus,
+  queueColumns,
   Rate,
   rateLink,
-  TimeUntilEmpty,
   WaitingCount,
   worstFirst,
 } from '../parts/queue-parts.tsx';
@@ -37,6 +35,7 @@ export function Queues() {
 function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: readonly QueueTrend[] }) {
   const conditions = useConditions();
   const trendOf = ({ name }: Queue) => trends.find((trend) => trend.name === name);
+  const columns = queueColumns(conditions, trendOf);
   const waiting = (title: string, state: 'queued' | 'limited' | 'scheduled' | 'reserved'): Column<Queue> => ({
     title,
     kind: 'number',
@@ -57,23 +56,14 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
       label="Queues"
       rows={worstFirst(queues, conditions)}
       keyOf={({ name }) => name}
-      empty="There is no queue yet. A queue appears when a task is sent to it, or a worker consumes it."
+      empty={NO_QUEUES}
       pageSize={100}
       selection={{
         labelOf: ({ name }) => name,
         actions: (selected) => <QueueActions queues={selected} on={pluralize(selected.length, 'queue')} />,
       }}
       columns={[
-        {
-          title: 'Queue',
-          kind: 'wide',
-          cell: (queue) => (
-            <div class="lines">
-              <QueueStatus queue={queue} conditions={conditions} />
-            </div>
-          ),
-          sortBy: ({ name }) => name,
-        },
+        columns.name,
         waiting('Queued', 'queued'),
         waiting('Limited', 'limited'),
         waiting('Scheduled or suspended', 'scheduled'),
@@ -84,16 +74,8 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
           cell: ({ name, dead_letters }) => <Count of={dead_letters} href={link('dead-letters', { queue: name })} />,
           sortBy: ({ dead_letters }) => dead_letters,
         },
-        {
-          title: 'Longest wait',
-          kind: 'number',
-          cell: (queue) => <LongestWait queue={queue} />,
-          sortBy: ({ oldest_seconds }) => oldest_seconds,
-        },
-        {
-          title: 'Trend',
-          cell: (queue) => <DepthSparkline name={queue.name} trend={trendOf(queue)} />,
-        },
+        columns.longestWait,
+        columns.trend,
         {
           title: 'Rates',
           kind: 'number',
@@ -104,11 +86,7 @@ function QueueTable({ queues, trends }: { queues: readonly Queue[]; trends: read
               [flow(queue, 'in'), flow(queue, 'out')]
             ),
         },
-        {
-          title: 'Until empty',
-          kind: 'number',
-          cell: (queue) => <TimeUntilEmpty queue={queue} trend={trendOf(queue)} />,
-        },
+        columns.untilEmpty,
         { title: 'Actions', kind: 'end', cell: (queue) => <QueueActions queues={[queue]} on={queue.name} /> },
       ]}
     />

@@ -1,4 +1,5 @@
 /** Lists the tasks whose ids are in the address. A number links here if no filter selects exactly its tasks. */
+import { tryOr } from '../../util/values/try-or.ts';
 import { useApi } from '../api.ts';
 import type { Api } from '../documents.ts';
 import { pluralize } from '../format.ts';
@@ -52,7 +53,7 @@ function Unrecorded({ ids }: { ids: readonly string[] }) {
       <ul class="rows bordered" aria-label="Tasks without events">
         {ids.map((id) => (
           <li key={id}>
-            <TaskLink id={id} name={null} />
+            <TaskLink id={id} />
           </li>
         ))}
       </ul>
@@ -61,9 +62,5 @@ function Unrecorded({ ids }: { ids: readonly string[] }) {
 }
 
 function parseIds(text = ''): string[] {
-  try {
-    return [...new Set((JSON.parse(text) as unknown[]).filter((id) => typeof id === 'string'))];
-  } catch {
-    return [];
-  }
+  return tryOr(() => [...new Set((JSON.parse(text) as unknown[]).filter((id) => typeof id === 'string'))], []);
 }

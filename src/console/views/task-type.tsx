@@ -3,7 +3,7 @@ import { query, useApi } from '../api.ts';
 import type { Api, TaskFigures } from '../documents.ts';
 import { absolute, count, duration, percent } from '../format.ts';
 import { Card, Empty, Loaded, Page, Steady } from '../parts/basics.tsx';
-import { Chart, type Series } from '../parts/chart.tsx';
+import { Chart, RunsChart, type Series } from '../parts/chart.tsx';
 import { ConditionsOf } from '../parts/conditions.tsx';
 import { CountFigure, counting, Figure } from '../parts/count.tsx';
 import { CoverageNotes, wasWatched } from '../parts/coverage.tsx';
@@ -31,11 +31,8 @@ export function TaskTypeView({ id: name, params }: Route) {
       <ConditionsOf type="task" name={name} />
       <Loaded from={response}>
         {(statistics) => {
-          const {
-            rows: [row],
-            from: since,
-            coverage,
-          } = statistics;
+          const { rows, from: since, coverage } = statistics;
+          const [row] = rows;
           // These two notes count the tasks of all names, so they would mislead on the page of one name.
           const missing = coverage.missing.filter(({ what }) => what !== 'wait' && what !== 'name');
           return (
@@ -84,14 +81,10 @@ function Charts({ row, statistics: { from, step, coverage } }: { row: TaskFigure
   const { name, steps = [] } = row;
   const timeAt = (index: number): number => Date.parse(from) / 1000 + index * step;
   const times = steps.map((_figures, at) => timeAt(at));
-  const runs = (label: 'succeeded' | 'retried' | 'failed', tone: string, state: string): Series => ({
-    label,
-    tone,
-    values: steps.map((figures, at) =>
-      figures.count + figures.retried > 0 || wasWatched(timeAt(at), step, coverage) ? figures[label] : null,
-    ),
-    linkTo: (interval, value) => counting(link('tasks', { name, step: state, ...interval }), value ?? 0),
-  });
+  const runs = (end: 'succeeded' | 'retried' | 'failed'): Series['values'] =>
+    steps.map((figures, at) =>
+      figures.count + figures.retried > 0 || wasWatched(timeAt(at), step, coverage) ? figures[end] : null,
+    );
   const percentile = (label: 'p50' | 'p95', tone: string): Series => ({
     label,
     tone,
@@ -109,18 +102,12 @@ function Charts({ row, statistics: { from, step, coverage } }: { row: TaskFigure
   return (
     <div class="columns">
       <Card title="Runs" aside={<span class="quiet">in steps of {duration(step)}</span>}>
-        <Chart
+        <RunsChart
           summary={`${count(row.succeeded)} succeeded, ${count(row.failed)} failed, ${count(row.retried)} were retried`}
           times={times}
           step={step}
-          format={count}
-          isWhole
-          isSum
-          series={[
-            runs('succeeded', 'good', 'SUCCESS'),
-            runs('retried', 'warn', 'RETRY'),
-            runs('failed', 'bad', 'FAILURE'),
-          ]}
+          valuesOf={runs}
+          name={name}
         />
       </Card>
       <Card title="Run time" aside={slower}>

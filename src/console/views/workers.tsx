@@ -6,8 +6,9 @@ import { Action, forEach, Warning, type Values } from '../parts/action.tsx';
 import { Card, Loaded, Page, Steady, Unknown } from '../parts/basics.tsx';
 import { EnableEvents } from '../parts/coverage.tsx';
 import { Menu } from '../parts/menu.tsx';
+import { QueueLink } from '../parts/queue-parts.tsx';
 import { Table } from '../parts/table.tsx';
-import { AcceptedCount, RunningCount, WorkerLink, SilentWorkers } from '../parts/worker-parts.tsx';
+import { loadColumns, SilentWorkers, WorkerLink } from '../parts/worker-parts.tsx';
 import { link } from '../route.ts';
 import { DepartedWorkers, needsAttention } from './departed-workers.tsx';
 import { RunningTasks } from './running.tsx';
@@ -70,25 +71,14 @@ function WorkerTable({ workers, keepsEventsOn }: { workers: readonly Worker[]; k
               {queues.map((queue, at) => (
                 <>
                   {at > 0 && ', '}
-                  <a href={link('queues', queue)}>{queue}</a>
+                  <QueueLink name={queue} />
                 </>
               ))}
             </div>
           ),
         },
         { title: 'Pool', cell: (worker) => <Pools worker={worker} /> },
-        {
-          title: 'Running',
-          kind: 'number',
-          cell: (worker) => <RunningCount worker={worker} />,
-          sortBy: ({ running }) => running,
-        },
-        {
-          title: 'Accepted',
-          kind: 'number',
-          cell: (worker) => <AcceptedCount worker={worker} />,
-          sortBy: ({ accepted }) => accepted,
-        },
+        ...loadColumns,
         {
           title: 'Uptime',
           kind: 'number',
