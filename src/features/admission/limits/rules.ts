@@ -23,6 +23,8 @@ export interface Rule {
   readonly onBadKey: LimitOptions['onBadKey'];
   readonly limitsConcurrency: boolean;
   readonly keepsOrder: boolean;
+  /** How long after its permit a task may start. Infinity without a rate. */
+  readonly maxAgeMs: number;
 }
 
 /**
@@ -65,7 +67,7 @@ export function limitKeyOf({ name, onBadKey }: Rule, key: string | BadKey | unde
 
 function ruleOf(
   name: string,
-  options: Pick<LimitOptions, 'concurrency' | 'keepOrder'> & {
+  options: Pick<LimitOptions, 'concurrency' | 'keepOrder' | 'rate' | 'strictRate'> & {
     readonly by?: KeyNames;
     readonly onBadKey?: LimitOptions['onBadKey'] | undefined;
   },
@@ -77,5 +79,6 @@ function ruleOf(
     onBadKey: options.onBadKey,
     limitsConcurrency: options.concurrency !== undefined,
     keepsOrder: options.keepOrder === true,
+    maxAgeMs: options.rate === undefined ? Infinity : options.strictRate === true ? 20 : 100,
   };
 }

@@ -30,9 +30,9 @@ function stagesWith({
   return {
     gates: { pending: 0 },
     acceptance: { accept },
-    ownership: { beforeOutcome: () => undefined },
+    ownership: { beforeOutcome: () => undefined, check: () => true },
     settlement: { settle },
-    features: { left: () => undefined, trackerOf: () => undefined },
+    features: { left: () => undefined, trackerOf: () => undefined, with: () => [] },
   };
 }
 

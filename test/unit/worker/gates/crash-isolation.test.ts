@@ -50,11 +50,11 @@ function start(given: Partial<CrashIsolationOptions> = {}): void {
     }),
     prefetchMultiplier: 4,
     stages: {
-      ownership: { beforeOutcome: () => undefined },
+      ownership: { beforeOutcome: () => undefined, check: () => true },
       gates: { pending: 0 },
       acceptance: { accept: (request) => active.add(request).has(request) },
       settlement: { settle: async (request) => void running.delete(request.name) },
-      features: { left: (request) => active.delete(request), trackerOf: () => undefined },
+      features: { left: (request) => active.delete(request), trackerOf: () => undefined, with: () => [] },
     },
     started: () => undefined,
     failed: (_request, error) => {
