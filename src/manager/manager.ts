@@ -163,10 +163,10 @@ export class JobManager {
   }
 
   /**
-   * Resumes a paused job, or a failed job that has steps or a checkpoint, and returns the id of the new job that
-   * continues from there. The callbacks and remaining chain move to the new job. So does the chord of a paused job, and
-   * callers that wait for its id receive the new job's outcome. A failed job keeps its failure, and so does its chord. If
-   * the job has not stopped yet and its pause can be withdrawn, it carries on, and its own id is returned.
+   * Resumes a paused or failed job, and returns the id of the new job that continues from its steps or checkpoint, or
+   * else from the top. The callbacks, the remaining chain and a chord that is still open move to the new job. Callers
+   * that wait for a paused job's id receive the new job's outcome, while a failed job keeps its failure. If the job has
+   * not stopped yet and its pause can be withdrawn, it carries on, and its own id is returned.
    *
    * @throws JobNotFoundError if the job does not exist.
    * @throws JobConflictError if the job cannot be resumed, or if `repeat` lacks one of the error's `handledSteps`.

@@ -39,8 +39,8 @@ export interface SnoozeOptions {
    */
   readonly postponeLimit?: boolean;
   /**
-   * Whether the next run goes on from the checkpoint and steps, or starts anew. If there are any, a snooze after a change to the
-   * arguments fails its task without this option.
+   * Whether the next run goes on from the checkpoint and steps, or starts anew. If there are any, only a snooze with this
+   * option passes on the handler's changes to the arguments.
    */
   readonly checkpoint?: 'keep' | 'clear';
 }
