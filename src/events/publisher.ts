@@ -7,7 +7,7 @@
 import { randomUUID } from 'node:crypto';
 import type { FanoutChannels } from '../broker/base/fanout.ts';
 import type { Logger } from '../log.ts';
-import { encodeEnvelope } from '../protocol/envelope.ts';
+import { encodeEnvelope, envelopeOf } from '../protocol/envelope.ts';
 import { encodePayload } from '../protocol/serializers/serializers.ts';
 import type { RedisCommand, RedisPort } from '../redis/base/port.ts';
 import { OutageLog } from '../util/async/outage-log.ts';
@@ -61,7 +61,7 @@ export class EventPublisher {
   #bufferedCount = 0;
   #lost = 0;
   #inFlight = 0;
-  #idleWaiters: (() => void)[] = [];
+  readonly #idleWaiters: (() => void)[] = [];
 
   constructor(options: EventPublisherOptions) {
     this.#options = options;
@@ -128,23 +128,11 @@ export class EventPublisher {
     return `${head}${body}${middle}${randomUUID()}${tail}`;
   }
 
-  #frame(routingKey: string, contentType: string | null, contentEncoding: string | null): Frame {
+  #frame(routingKey: string, contentType: string, contentEncoding: string): Frame {
     const { exchange, hostname } = this.#options;
-    const placeholder = randomUUID();
-    const text = encodeEnvelope({
-      body: placeholder,
-      contentType,
-      contentEncoding,
-      headers: { hostname },
-      properties: {
-        delivery_mode: 1,
-        delivery_info: { exchange, routing_key: routingKey },
-        priority: 0,
-        body_encoding: 'base64',
-        delivery_tag: placeholder,
-      },
-    });
-    return text.split(placeholder) as unknown as Frame;
+    const envelope = envelopeOf({ data: '', contentType, contentEncoding }, { hostname }, { exchange, routingKey }, 1);
+    const placeholder = envelope.properties['delivery_tag'] as string;
+    return encodeEnvelope({ ...envelope, body: placeholder }).split(placeholder) as unknown as Frame;
   }
 
   #onReplies(error: unknown, count: number): void {
@@ -154,10 +142,7 @@ export class EventPublisher {
     if (error === null) this.#outageLog.recovered((seconds) => `Events can be sent again, after ${seconds} s`);
     else this.#outageLog.failed(errorMessage(error), `Events cannot be sent: ${errorMessage(error)}`);
     this.#flushBuffer();
-    if (this.#inFlight > 0) return;
-    const waiting = this.#idleWaiters;
-    this.#idleWaiters = [];
-    for (const resolve of waiting) resolve();
+    if (this.#inFlight === 0) for (const resolve of this.#idleWaiters.splice(0)) resolve();
   }
 
   #addToBuffer(payload: Payload, routingKey: string): void {

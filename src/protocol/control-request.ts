@@ -1,7 +1,7 @@
 /** Encodes a remote control command for the workers' pidbox. Counterpart: Mailbox._publish in kombu/pidbox.py, 5.6. */
-import { randomUUID } from 'node:crypto';
-import type { Envelope } from './envelope.ts';
-import { encodePayload, type EncodedPayload } from './serializers/serializers.ts';
+import { envelopeOf, type Envelope } from './envelope.ts';
+import { encodePayload } from './serializers/serializers.ts';
+import { tryOr } from '../util/values/try-or.ts';
 
 export interface ControlRequest {
   readonly method: string;
@@ -28,30 +28,8 @@ export function encodeControlRequest(
   },
 ): Envelope {
   const { exchange, serializer, clock, timeoutSeconds } = options;
-  const { data, contentType, contentEncoding } = encodeRequest(request, serializer);
-  return {
-    body: Buffer.from(data).toString('base64'),
-    contentType,
-    contentEncoding,
-    headers: { clock, expires: timeoutSeconds === 0 ? 0 : Date.now() / 1000 + timeoutSeconds },
-    properties: {
-      delivery_mode: 2,
-      delivery_info: { exchange, routing_key: '' },
-      priority: 0,
-      body_encoding: 'base64',
-      delivery_tag: randomUUID(),
-    },
-  };
-}
-
-/**
- * Serializes the request with the configured serializer. Falls back to JSON, which all workers accept, if that fails,
- * for example because the app has not registered the serializer.
- */
-function encodeRequest(request: ControlRequest, serializer: string): EncodedPayload {
-  try {
-    return encodePayload(request, serializer);
-  } catch {
-    return encodePayload(request, 'json');
-  }
+  // JSON, which all workers accept, is the fallback, for example if the app has not registered the serializer.
+  const payload = tryOr(() => encodePayload(request, serializer), null) ?? encodePayload(request, 'json');
+  const expires = timeoutSeconds === 0 ? 0 : Date.now() / 1000 + timeoutSeconds;
+  return envelopeOf(payload, { clock, expires }, { exchange, routingKey: '' }, 2);
 }

@@ -7,9 +7,10 @@
  */
 import { isPlainObject } from '../util/values/objects.ts';
 import type { Envelope } from './envelope.ts';
-import { apply, insertMember, removeMember } from './serializers/json-edit.ts';
-import { isObjectAt, lastMember, scanMembers } from './serializers/json-scan.ts';
+import { apply, objectIn, setMember } from './serializers/json-edit.ts';
+import { lastMember, scanMembers } from './serializers/json-scan.ts';
 import { markRedelivered } from './redelivery.ts';
+import { tryOr } from '../util/values/try-or.ts';
 
 export interface Crashes {
   /**
@@ -58,26 +59,17 @@ export function changeCrashes(raw: string, change: ChangeCrashes): string {
   const properties = objectIn(raw, 0, 'properties');
   const info = properties === undefined ? undefined : objectIn(raw, properties, 'delivery_info');
   if (info === undefined) return raw;
-  const { members, end } = scanMembers(raw, info);
-  const recorded = lastMember(raw, members, FIELD);
+  const object = scanMembers(raw, info);
+  const recorded = lastMember(raw, object.members, FIELD);
   const after = change(recorded === undefined ? null : parse(raw.slice(recorded.valueStart, recorded.valueEnd)));
-  if (after === null) return recorded === undefined ? raw : apply(raw, removeMember(members, recorded));
-  const text = JSON.stringify(after);
-  if (recorded === undefined) return apply(raw, insertMember(members, end, `"${FIELD}": ${text}`));
-  return apply(raw, { start: recorded.valueStart, end: recorded.valueEnd, text });
+  return apply(raw, setMember(raw, object, FIELD, after === null ? undefined : JSON.stringify(after)));
 }
 
 /** Removes the crash counts from a dead letter, which may be malformed. */
 export function withoutCrashes(message: Buffer): Buffer {
   if (!message.includes(FIELD)) return message;
-  try {
-    return Buffer.from(
-      changeCrashes(message.toString('latin1'), () => null),
-      'latin1',
-    );
-  } catch {
-    return message;
-  }
+  const cleared = (): string => changeCrashes(message.toString('latin1'), () => null);
+  return tryOr(() => Buffer.from(cleared(), 'latin1'), message);
 }
 
 /**
@@ -99,20 +91,10 @@ export function markReturned(raw: string, crashes?: Crashes): string {
   return crashes === undefined ? marked : changeCrashes(marked, () => crashes);
 }
 
-/** Returns the offset of the object-valued member `name` in the JSON object that begins at `start`, or undefined. */
-function objectIn(raw: string, start: number, name: string): number | undefined {
-  const member = lastMember(raw, scanMembers(raw, start).members, name);
-  return member !== undefined && isObjectAt(raw, member.valueStart) ? member.valueStart : undefined;
-}
-
 function parse(json: string): Crashes | null {
-  try {
-    return crashesOf(JSON.parse(json));
-  } catch {
-    // The message comes from Redis and may have been written by Python, whose JSON allows values such as NaN that
-    // `JSON.parse` rejects. Treat that as having no crash counts.
-    return null;
-  }
+  // The message comes from Redis and may have been written by Python, whose JSON allows values such as NaN that
+  // `JSON.parse` rejects. Treat that as having no crash counts.
+  return tryOr(() => crashesOf(JSON.parse(json)), null);
 }
 
 function crashesOf(recorded: unknown): Crashes | null {

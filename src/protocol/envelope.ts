@@ -4,12 +4,13 @@
  * Counterpart: kombu/transport/virtual/base.py (Message, prepare_message, decode_body), 5.6.2.
  * `headers` and `properties` are the parsed objects, not copies, so mutating them changes the envelope.
  */
+import { randomUUID } from 'node:crypto';
 import { DecodeError, EncodeError } from '../errors.ts';
 import { decodeBase64 } from './values/bytes.ts';
 import { decompress } from './compression/compression.ts';
 import { dumps, loads, type LoadJson } from './serializers/json.ts';
 import { skipValue } from './serializers/json-scan.ts';
-import { decodePayload } from './serializers/serializers.ts';
+import { decodePayload, type EncodedPayload } from './serializers/serializers.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import { transient } from '../util/values/transient.ts';
 
@@ -36,6 +37,23 @@ export interface ReadBodyOptions {
   maxBytes: number;
   /** Changes the serialized body, after decompression and before it is decoded. */
   readonly rewrite?: (body: Buffer | string) => Buffer;
+}
+
+/** Builds the envelope of a remote control command, a reply or an event, as kombu's producer does. */
+export function envelopeOf(
+  { data, contentType, contentEncoding }: EncodedPayload,
+  headers: Envelope['headers'],
+  route: { readonly exchange: string; readonly routingKey: string },
+  deliveryMode: 1 | 2,
+): Envelope {
+  const properties = {
+    delivery_mode: deliveryMode,
+    delivery_info: { exchange: route.exchange, routing_key: route.routingKey },
+    priority: 0,
+    body_encoding: 'base64',
+    delivery_tag: randomUUID(),
+  };
+  return { body: Buffer.from(data).toString('base64'), contentType, contentEncoding, headers, properties };
 }
 
 /**
@@ -101,7 +119,7 @@ export function encodeEnvelope(envelope: Envelope): string {
  * @throws DecodeError
  */
 export function checkEnvelopeDepth(text: string): void {
-  if (count(text, '{') + count(text, '[') > MAX_DEPTH) skipValue(text, 0, { maxDepth: MAX_DEPTH });
+  if (count(text, '{') + count(text, '[') > MAX_DEPTH) skipValue(text, 0, MAX_DEPTH);
 }
 
 /** Counts the occurrences of a character, and stops once there are more than MAX_DEPTH. */

@@ -10,6 +10,7 @@ import { dumps } from './serializers/json.ts';
 import { callRepr, pyRepr, Tuple } from './values/python-repr.ts';
 import { globalSingleton } from '../util/values/global-singleton.ts';
 import { asText } from './values/as-text.ts';
+import { tryOr } from '../util/values/try-or.ts';
 
 /**
  * An exception in Celery's serialized format. `exc_type` is required, because Python cannot read the exception without
@@ -224,11 +225,11 @@ export function readWireException(stored: unknown): WireException | null {
  * becomes the argument of a plain `Exception`.
  */
 export function storedException(stored: unknown): WireException | null {
-  try {
-    return readWireException(stored);
-  } catch {
-    return { exc_type: 'Exception', exc_message: [stored], exc_module: 'builtins' };
-  }
+  return tryOr(() => readWireException(stored), {
+    exc_type: 'Exception',
+    exc_message: [stored],
+    exc_module: 'builtins',
+  });
 }
 
 /** Formats an exception like Python's `repr`, such as `ValueError('a', 1)`. Used in events and chord errors. */

@@ -3,9 +3,10 @@
  * there. The rest of the JSON stays exactly as the producer wrote it. Counterpart: republish in
  * celery/contrib/migrate.py, 5.6.3, which decodes and re-encodes the message.
  */
-import { DecodeError } from '../errors.ts';
-import { isObjectAt, isStringAt, lastMember, scanMembers, type MemberSpan } from './serializers/json-scan.ts';
-import { asciiString, parseLatin1String } from './redelivery.ts';
+import { isStringAt, lastMember, scanMembers, type MemberSpan } from './serializers/json-scan.ts';
+import { parseLatin1String } from './redelivery.ts';
+import { apply, scanObject, type Edit } from './serializers/json-edit.ts';
+import { dumps } from './serializers/json.ts';
 
 /**
  * Returns the message with its delivery tag replaced and its exchange and routing key renamed.
@@ -14,30 +15,14 @@ import { asciiString, parseLatin1String } from './redelivery.ts';
  * @throws DecodeError if `properties` or `properties.delivery_info` is not an object.
  */
 export function readdress(raw: string, tag: string, renamed: ReadonlyMap<string, string>): string {
-  const properties = membersOf(raw, scanMembers(raw, 0).members, 'properties');
-  const info = membersOf(raw, properties, 'delivery_info');
-  const edits: (readonly [member: MemberSpan | undefined, value: string | undefined])[] = [
-    [lastMember(raw, properties, 'delivery_tag'), tag],
-    ...['exchange', 'routing_key'].map((name) => {
-      const member = lastMember(raw, info, name);
-      return [member, renamed.get(stringAt(raw, member))] as const;
-    }),
-  ];
-  let text = raw;
-  // Replace the values starting from the end of the JSON text. A replacement can change the text's length, which would
-  // shift the offsets of any value behind it.
-  for (const [member, value] of edits.toSorted(([a], [b]) => (b?.valueStart ?? 0) - (a?.valueStart ?? 0))) {
-    if (member === undefined || value === undefined) continue;
-    text = text.slice(0, member.valueStart) + asciiString(value) + text.slice(member.valueEnd);
-  }
-  return text;
-}
-
-function membersOf(raw: string, members: readonly MemberSpan[], name: string): MemberSpan[] {
-  const member = lastMember(raw, members, name);
-  if (member === undefined || !isObjectAt(raw, member.valueStart))
-    throw new DecodeError(`envelope has ${name} that is no object`);
-  return scanMembers(raw, member.valueStart).members;
+  const properties = scanObject(raw, lastMember(raw, scanMembers(raw, 0).members, 'properties'), 'properties');
+  const info = scanObject(raw, lastMember(raw, properties.members, 'delivery_info'), 'delivery_info');
+  const replace = (member: MemberSpan | undefined, value: string | undefined): Edit[] =>
+    member && value !== undefined ? [{ start: member.valueStart, end: member.valueEnd, text: dumps(value) }] : [];
+  const renames = ['exchange', 'routing_key']
+    .map((name) => lastMember(raw, info.members, name))
+    .flatMap((member) => replace(member, renamed.get(stringAt(raw, member))));
+  return apply(raw, ...replace(lastMember(raw, properties.members, 'delivery_tag'), tag), ...renames);
 }
 
 function stringAt(raw: string, member: MemberSpan | undefined): string {

@@ -4,7 +4,7 @@
  * Counterpart: restore_by_tag and _do_restore_message in kombu/transport/redis.py, 5.6.2.
  */
 import { DecodeError } from '../errors.ts';
-import { apply, insertMember, type Edit } from './serializers/json-edit.ts';
+import { apply, scanObject, setMember, type Edit } from './serializers/json-edit.ts';
 import {
   expectEnd,
   isObjectAt,
@@ -12,8 +12,9 @@ import {
   lastMember,
   scanElements,
   scanMembers,
-  type MemberSpan,
+  type ObjectSpan,
 } from './serializers/json-scan.ts';
+import { dumps } from './serializers/json.ts';
 
 /** A parsed entry of kombu's `unacked` hash. */
 export interface UnackedEntry {
@@ -36,29 +37,18 @@ export function markRedelivered(raw: string): string {
 }
 
 export function setRedelivered(raw: string, value: boolean): string {
-  const { members, end } = scanMembers(raw, 0);
-  expectEnd(raw, end);
-  const headers = lastMember(raw, members, 'headers');
-  const headersEdit =
-    headers === undefined
-      ? insertMember(members, end, `"headers": {"redelivered": ${value}}`)
-      : setFlag(raw, headers, 'headers', value);
-
-  const propertiesMember = lastMember(raw, members, 'properties');
-  if (propertiesMember === undefined) throw new DecodeError('envelope has no properties');
-  expectObject(raw, propertiesMember, 'properties');
-  const properties = scanMembers(raw, propertiesMember.valueStart);
-  const deliveryInfo = lastMember(raw, properties.members, 'delivery_info');
-  const propertiesEdit =
-    deliveryInfo === undefined
-      ? insertMember(properties.members, properties.end, `"delivery_info": {"redelivered": ${value}}`)
-      : setFlag(raw, deliveryInfo, 'properties.delivery_info', value);
-
-  // Both edits refer to offsets in the original text. Apply the one nearer the end first, because an edit shifts all
-  // text behind it.
-  return headersEdit.start > propertiesEdit.start
-    ? apply(apply(raw, headersEdit), propertiesEdit)
-    : apply(apply(raw, propertiesEdit), headersEdit);
+  const setFlag = (parent: ObjectSpan, name: string, path: string): Edit => {
+    const member = lastMember(raw, parent.members, name);
+    if (member === undefined) return setMember(raw, parent, name, `{"redelivered": ${value}}`);
+    return setMember(raw, scanObject(raw, member, path), 'redelivered', String(value));
+  };
+  const envelope = scanMembers(raw, 0);
+  expectEnd(raw, envelope.end);
+  const inHeaders = setFlag(envelope, 'headers', 'headers');
+  const properties = lastMember(raw, envelope.members, 'properties');
+  if (properties === undefined) throw new DecodeError('envelope has no properties');
+  const inInfo = setFlag(scanObject(raw, properties, 'properties'), 'delivery_info', 'properties.delivery_info');
+  return apply(raw, inHeaders, inInfo);
 }
 
 /**
@@ -67,12 +57,11 @@ export function setRedelivered(raw: string, value: boolean): string {
  * @throws DecodeError if `raw` is not a JSON object.
  */
 export function normalizeHeaders(raw: string): string {
-  const { members, end } = scanMembers(raw, 0);
-  expectEnd(raw, end);
-  const headers = lastMember(raw, members, 'headers');
-  if (headers === undefined) return apply(raw, insertMember(members, end, '"headers": {}'));
-  if (raw.slice(headers.valueStart, headers.valueEnd) !== 'null') return raw;
-  return apply(raw, { start: headers.valueStart, end: headers.valueEnd, text: '{}' });
+  const envelope = scanMembers(raw, 0);
+  expectEnd(raw, envelope.end);
+  const headers = lastMember(raw, envelope.members, 'headers');
+  if (headers !== undefined && raw.slice(headers.valueStart, headers.valueEnd) !== 'null') return raw;
+  return apply(raw, setMember(raw, envelope, 'headers', '{}'));
 }
 
 /**
@@ -81,7 +70,7 @@ export function normalizeHeaders(raw: string): string {
  * queues, or to none.
  */
 export function entryText(raw: string, queue: string): string {
-  return `[${raw}, "", ${asciiString(queue)}]`;
+  return `[${raw}, "", ${dumps(queue)}]`;
 }
 
 /**
@@ -134,27 +123,4 @@ export function parseEntry(text: string, isLatin1 = false): UnackedEntry {
  */
 export function parseLatin1String(json: string): string {
   return JSON.parse(Buffer.from(json, 'latin1').toString()) as string;
-}
-
-function expectObject(text: string, member: MemberSpan, name: string): void {
-  if (!isObjectAt(text, member.valueStart)) throw new DecodeError(`envelope has ${name} that is no object`);
-}
-
-function setFlag(raw: string, member: MemberSpan, name: string, value: boolean): Edit {
-  expectObject(raw, member, name);
-  const { members, end } = scanMembers(raw, member.valueStart);
-  const flag = lastMember(raw, members, 'redelivered');
-  if (flag === undefined) return insertMember(members, end, `"redelivered": ${value}`);
-  return { start: flag.valueStart, end: flag.valueEnd, text: String(value) };
-}
-
-/**
- * Encodes a JSON string using only ASCII, so that it can be inserted both into normal strings and into bytes read as
- * latin1.
- */
-export function asciiString(text: string): string {
-  return JSON.stringify(text).replace(
-    /[^ -~]/g,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
 }

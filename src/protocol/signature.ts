@@ -72,7 +72,8 @@ export function signatureNamed(task: string): Readonly<Record<string, unknown>> 
   return { task, args: [], kwargs: {}, options: {}, subtask_type: null, immutable: false };
 }
 
-function isBrandedSignature(given: unknown): given is { readonly toJSON: () => unknown } {
+/** Returns true for a signature of any copy of this package. */
+export function isBrandedSignature(given: unknown): given is { readonly toJSON: () => unknown } {
   return typeof given === 'object' && given !== null && IS_SIGNATURE in given;
 }
 
@@ -109,7 +110,7 @@ function withStringId(options: Readonly<Record<string, unknown>>): Readonly<Reco
   return id === options['task_id'] ? options : { ...options, task_id: id };
 }
 
-function invalidField(task: string, name: string, expected: string, value: unknown): InvalidSignatureError {
+export function invalidField(task: string, name: string, expected: string, value: unknown): InvalidSignatureError {
   return new InvalidSignatureError(`signature of "${task}": ${name} must be ${expected}, found ${nameOf(value)}`);
 }
 

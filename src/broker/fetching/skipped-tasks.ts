@@ -3,10 +3,10 @@
  * and tasks that are throttled (throttled-tasks.ts). A task is added only after one of its messages has arrived, so
  * most workers filter nothing.
  */
-import { asciiString } from '../../protocol/redelivery.ts';
 import type { Delivery } from '../holding/delivery.ts';
 import { needsSpelling } from '../holding/needs.ts';
 import { Anchors } from './anchors.ts';
+import { dumps } from '../../protocol/serializers/json.ts';
 
 /**
  * Maximum number of task names kept per queue. An evicted name costs one extra round trip when that task arrives again.
@@ -134,5 +134,5 @@ function tableOf(tasks: readonly string[]): Record<string, true> {
 
 /** Returns the possible JSON spellings of a name. Python escapes non-ASCII characters, and other encoders do not. */
 export function spellings(name: string): string[] {
-  return [...new Set([JSON.stringify(name), asciiString(name)])].map((text) => text.slice(1, -1));
+  return [...new Set([JSON.stringify(name), dumps(name)])].map((text) => text.slice(1, -1));
 }

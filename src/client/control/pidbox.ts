@@ -3,9 +3,8 @@
  * the requester's reply queue. The caller supplies the command handlers.
  * Counterparts: kombu/pidbox.py Node, 5.6, and celery/worker/pidbox.py, 5.6.3.
  */
-import { randomUUID } from 'node:crypto';
 import type { Logger } from '../../log.ts';
-import { decodeEnvelope, readBody, type Envelope } from '../../protocol/envelope.ts';
+import { decodeEnvelope, envelopeOf, readBody, type Envelope } from '../../protocol/envelope.ts';
 import { exceptionRepr, toWireException } from '../../protocol/exceptions.ts';
 import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { encodePayload, type EncodedPayload } from '../../protocol/serializers/serializers.ts';
@@ -123,7 +122,9 @@ export class Pidbox {
     if (!isAddressed(message, nodename)) return;
     logger.debug(`pidbox received method ${message.method}(${pyRepr(message.args)})`);
     const reply = await this.#execute(message);
-    if (reply !== NO_REPLY && message.replyTo !== null) await this.#reply(message, reply);
+    const { ticket, replyTo } = message;
+    if (reply === NO_REPLY || replyTo === null) return;
+    await this.#options.reply(replyTo, envelopeOf(this.#encode(reply), { ticket, clock: clock.forward() }, replyTo, 1));
   }
 
   async #execute({ method, args, ticket }: ControlMessage): Promise<unknown> {
@@ -144,25 +145,6 @@ export class Pidbox {
       logger.error(`pidbox command error: ${method}: ${text}`);
       return { error: text };
     }
-  }
-
-  async #reply({ ticket, replyTo }: ControlMessage, reply: unknown): Promise<void> {
-    if (replyTo === null) return;
-    const { clock, reply: send } = this.#options;
-    const { data, contentType, contentEncoding } = this.#encode(reply);
-    await send(replyTo, {
-      body: Buffer.from(data as string).toString('base64'),
-      contentType,
-      contentEncoding,
-      headers: { ticket, clock: clock.forward() },
-      properties: {
-        delivery_mode: 1,
-        delivery_info: { exchange: replyTo.exchange, routing_key: replyTo.routingKey },
-        priority: 0,
-        body_encoding: 'base64',
-        delivery_tag: randomUUID(),
-      },
-    });
   }
 
   #encode(reply: unknown): EncodedPayload {

@@ -25,19 +25,6 @@ class Input extends Bunzip.Stream {
   }
 }
 
-class Output extends Bunzip.Stream {
-  readonly #output: BoundedOutput;
-
-  constructor(output: BoundedOutput) {
-    super();
-    this.#output = output;
-  }
-
-  override writeByte(byte: number): void {
-    this.#output.writeByte(byte);
-  }
-}
-
 /**
  * @throws DecodeError if the data is truncated or the output exceeds `maxBytes`, or the decoder's own error on corrupt
  * data.
@@ -46,7 +33,7 @@ export function bzip2Decompress(data: Buffer, maxBytes: number): Buffer {
   const input = new Input(data);
   const output = new BoundedOutput(maxBytes);
   do {
-    Bunzip.decode(input, new Output(output));
+    Bunzip.decode(input, output);
   } while (data.toString('latin1', input.offset, input.offset + 3) === 'BZh');
   return output.toBuffer();
 }

@@ -1,11 +1,10 @@
 declare module 'seek-bzip' {
   class Stream {
     readByte(): number;
-    writeByte(byte: number): void;
   }
   const Bunzip: {
     Stream: typeof Stream;
-    decode(input: Stream, output: Stream): void;
+    decode(input: Stream, output: { writeByte(byte: number): void }): void;
   };
   export default Bunzip;
 }

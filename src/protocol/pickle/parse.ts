@@ -12,6 +12,7 @@ import { Call, isDict, Name, OTHER_ENTRIES, SetNode, sizeOf, type Dict, type Nod
 import { Op } from './opcodes.ts';
 import { decodeLong, decodeText } from './scalars.ts';
 import { Scanner } from './scanner.ts';
+import { append } from '../../util/values/append.ts';
 
 /** Real names are far shorter. A name is examined again for each object of its class. */
 const MAX_NAME_LENGTH = 1000;
@@ -271,10 +272,7 @@ class Parser {
 
 /** Returns `list` followed by `items`. An empty list is replaced, because V8 would give it room for 17 items. */
 function joined(list: Node[] | null, items: Node[]): Node[] {
-  return list === null || list.length === 0 ? items : append(list, items);
-}
-
-function append(list: Node[], items: readonly Node[]): Node[] {
-  for (const item of items) list.push(item);
+  if (list === null || list.length === 0) return items;
+  append(list, items);
   return list;
 }

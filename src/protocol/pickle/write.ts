@@ -6,7 +6,7 @@
 import { types } from 'node:util';
 import { toBuffer } from '../values/bytes.ts';
 import { Duration, TimeZone } from '../values/durations-and-zones.ts';
-import { describe, enterObject, Refusal, assertEncodable, toEncodeError } from '../values/encodable.ts';
+import { assertEncodable, describe, enterObject, Refusal, withAncestors } from '../values/encodable.ts';
 import { parseIsoDateTime, type IsoDate, type IsoTime } from '../values/python-iso.ts';
 import { isTooLongInt } from '../values/python-number.ts';
 import { Tuple } from '../values/python-repr.ts';
@@ -50,12 +50,7 @@ export class PickledResult {
  * @throws EncodeError if a value cannot be serialized. The message includes the path of that value.
  */
 export function dumpPickle(value: unknown): Buffer {
-  const ancestors: object[] = [];
-  try {
-    return new Writer(ancestors).dump(value);
-  } catch (error) {
-    throw toEncodeError(error, ancestors);
-  }
+  return withAncestors((ancestors) => new Writer(ancestors).dump(value));
 }
 
 class Writer {

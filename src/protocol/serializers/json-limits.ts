@@ -4,6 +4,7 @@ import { decodeUtf8 } from '../values/bytes.ts';
 import { DecodeMemory, Size, type Shape } from '../values/decode-memory.ts';
 import { MAX_DEPTH, MAX_READ_DEPTH } from '../values/encodable.ts';
 import { UnsupportedValueError } from '../values/unsupported-value.ts';
+import { BACKSLASH, CLOSE_ARRAY, CLOSE_OBJECT, COLON, COMMA, OPEN_ARRAY, OPEN_OBJECT, QUOTE } from './json-scan.ts';
 
 /** The value of a shorter text takes at most 8 MiB, and its depth is checked after parsing. */
 const MIN_CHECKED_LENGTH = 256 * 1024;
@@ -13,15 +14,7 @@ const RECORD_BYTES = 32;
 /** A member's number that has a fraction is a separate object. */
 const FRACTION_BYTES = 16;
 
-const QUOTE = 0x22;
-const COMMA = 0x2c;
 const DOT = 0x2e;
-const COLON = 0x3a;
-const OPEN_ARRAY = 0x5b;
-const BACKSLASH = 0x5c;
-const CLOSE_ARRAY = 0x5d;
-const OPEN_OBJECT = 0x7b;
-const CLOSE_OBJECT = 0x7d;
 
 /** Returns the text of JSON that is safe to parse. Its syntax is left to the parser. @throws DecodeError */
 export function parsableJson(data: Uint8Array | string): string {

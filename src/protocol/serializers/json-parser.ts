@@ -13,15 +13,10 @@ import { decodeTyped } from './json-types.ts';
 import { MAX_ASSIGNED_KEYS, setOwn } from '../values/own-property.ts';
 import { parseDecimalInt } from '../values/python-number.ts';
 import { UnsupportedValueError } from '../values/unsupported-value.ts';
+import { BACKSLASH, CLOSE_ARRAY, CLOSE_OBJECT, COLON, COMMA, QUOTE, skipSpace } from './json-scan.ts';
 
-const QUOTE = 0x22;
-const COMMA = 0x2c;
 const MINUS = 0x2d;
 const DOT = 0x2e;
-const COLON = 0x3a;
-const BACKSLASH = 0x5c;
-const CLOSE_ARRAY = 0x5d;
-const CLOSE_OBJECT = 0x7d;
 
 const ESCAPES = new Map([
   ['"', '"'],
@@ -72,11 +67,7 @@ class JsonParser {
   }
 
   #skipSpace(): void {
-    for (;;) {
-      const code = this.#text.charCodeAt(this.#at);
-      if (code !== 0x20 && code !== 0x0a && code !== 0x0d && code !== 0x09) return;
-      this.#at += 1;
-    }
+    this.#at = skipSpace(this.#text, this.#at);
   }
 
   #value(depth: number): unknown {

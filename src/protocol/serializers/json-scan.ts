@@ -7,13 +7,6 @@
  */
 import { DecodeError } from '../../errors.ts';
 
-export interface ScanLimits {
-  /** Maximum nesting depth of objects and arrays. @defaultValue no limit */
-  maxDepth?: number;
-  /** Maximum number of digits in an integer. @defaultValue no limit */
-  maxIntDigits?: number;
-}
-
 /** A range of the JSON string, for use as `text.slice(start, end)`. */
 export interface Span {
   start: number;
@@ -28,21 +21,25 @@ export interface MemberSpan {
   valueEnd: number;
 }
 
-const QUOTE = 0x22;
-const COMMA = 0x2c;
-const COLON = 0x3a;
-const OPEN_ARRAY = 0x5b;
-const CLOSE_ARRAY = 0x5d;
-const OPEN_OBJECT = 0x7b;
-const CLOSE_OBJECT = 0x7d;
+/** The members of an object in order, including duplicate keys, and the offset where it ends. */
+export interface ObjectSpan {
+  members: MemberSpan[];
+  end: number;
+}
 
-const BACKSLASH = 0x5c;
+export const QUOTE = 0x22;
+export const COMMA = 0x2c;
+export const COLON = 0x3a;
+export const OPEN_ARRAY = 0x5b;
+export const CLOSE_ARRAY = 0x5d;
+export const OPEN_OBJECT = 0x7b;
+export const CLOSE_OBJECT = 0x7d;
+export const BACKSLASH = 0x5c;
 const LETTER_U = 0x75;
 
-const NUMBER = /-?(?:0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?/y;
+const SCALAR = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null|NaN|-?Infinity/y;
 /** Matches a run of characters other than control characters, double quotes and backslashes. */
 const UNESCAPED = /[ !#-[\]-\uffff]+/y;
-const WORD = /true|false|null|NaN|-?Infinity/y;
 
 /** Returns the first offset at or after `pos` that is not whitespace. */
 export function skipSpace(text: string, pos: number): number {
@@ -55,11 +52,9 @@ export function skipSpace(text: string, pos: number): number {
 
 /**
  * Returns the offset just after the value that starts at `pos`. Leading whitespace is skipped.
- * @throws DecodeError if the value is invalid or exceeds a limit
+ * @throws DecodeError if the value is invalid or has more than `maxDepth` levels of objects and arrays
  */
-export function skipValue(text: string, pos: number, limits: ScanLimits = {}): number {
-  const maxDepth = limits.maxDepth ?? Infinity;
-  const maxIntDigits = limits.maxIntDigits ?? Infinity;
+export function skipValue(text: string, pos: number, maxDepth = Infinity): number {
   /** A stack with the expected closing bracket of each open object or array. */
   const open: number[] = [];
   for (;;) {
@@ -78,7 +73,7 @@ export function skipValue(text: string, pos: number, limits: ScanLimits = {}): n
     } else if (code === QUOTE) {
       pos = skipString(text, pos);
     } else {
-      pos = skipScalar(text, pos, maxIntDigits);
+      pos = skipScalar(text, pos);
     }
 
     for (;;) {
@@ -103,12 +98,8 @@ export function expectEnd(text: string, pos: number): void {
   if (pos < text.length) throw unexpected(text, pos);
 }
 
-/**
- * Returns the members of the object at `pos` in order, including duplicate keys, and the offset where the object ends.
- * @param limits apply to each member's value separately, so depth is counted from that value
- * @throws DecodeError if there is no valid object at `pos`
- */
-export function scanMembers(text: string, pos: number, limits?: ScanLimits): { members: MemberSpan[]; end: number } {
+/** @throws DecodeError if there is no valid object at `pos` */
+export function scanMembers(text: string, pos: number): ObjectSpan {
   pos = expect(text, skipSpace(text, pos), OPEN_OBJECT);
   const members: MemberSpan[] = [];
   pos = skipSpace(text, pos);
@@ -117,7 +108,7 @@ export function scanMembers(text: string, pos: number, limits?: ScanLimits): { m
     const keyStart = skipSpace(text, pos);
     const keyEnd = skipString(text, keyStart);
     const valueStart = skipSpace(text, expect(text, skipSpace(text, keyEnd), COLON));
-    const valueEnd = skipValue(text, valueStart, limits);
+    const valueEnd = skipValue(text, valueStart);
     members.push({ keyStart, keyEnd, valueStart, valueEnd });
     pos = skipSpace(text, valueEnd);
     if (text.charCodeAt(pos) === CLOSE_OBJECT) return { members, end: pos + 1 };
@@ -196,19 +187,10 @@ function skipEscape(text: string, pos: number): number {
   throw unexpected(text, pos);
 }
 
-function skipScalar(text: string, pos: number, maxIntDigits: number): number {
-  NUMBER.lastIndex = pos;
-  const number = NUMBER.exec(text);
-  if (number === null) {
-    WORD.lastIndex = pos;
-    if (!WORD.test(text)) throw unexpected(text, pos);
-    return WORD.lastIndex;
-  }
-  const isInteger = number[1] === undefined && number[2] === undefined;
-  if (isInteger && number[0].length - (number[0].startsWith('-') ? 1 : 0) > maxIntDigits) {
-    throw new DecodeError(`JSON has an integer of more than ${maxIntDigits} digits`);
-  }
-  return NUMBER.lastIndex;
+function skipScalar(text: string, pos: number): number {
+  SCALAR.lastIndex = pos;
+  if (!SCALAR.test(text)) throw unexpected(text, pos);
+  return SCALAR.lastIndex;
 }
 
 function expect(text: string, pos: number, code: number): number {

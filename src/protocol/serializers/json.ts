@@ -8,13 +8,13 @@
  */
 import { types } from 'node:util';
 import {
+  assertEncodable,
   enterObject,
   mapKey,
   MAX_DEPTH,
   MAX_READ_DEPTH,
   Refusal,
-  assertEncodable,
-  toEncodeError,
+  withAncestors,
 } from '../values/encodable.ts';
 import { JsonOutput } from './json-output.ts';
 import { parsePythonJson } from './json-parser.ts';
@@ -102,21 +102,12 @@ const output = new JsonOutput();
  * and cycles
  */
 export function dumps(value: unknown): string {
-  return collect(encode, value);
+  return withAncestors((ancestors) => output.collect(() => encode(value, ancestors)));
 }
 
 /** Like `dumps`, for a record of the package around a user's value. An error's path and the depth start at that value. */
 export function dumpsWrapper(record: Readonly<Record<string, unknown>>): string {
-  return collect(encodeRecord, record);
-}
-
-function collect<Value>(write: (value: Value, ancestors: object[]) => void, value: Value): string {
-  const ancestors: object[] = [];
-  try {
-    return output.collect(() => write(value, ancestors));
-  } catch (error) {
-    throw toEncodeError(error, ancestors);
-  }
+  return withAncestors((ancestors) => output.collect(() => encodeRecord(record, ancestors)));
 }
 
 function encode(value: unknown, ancestors: object[]): void {

@@ -8,7 +8,7 @@
 import { types } from 'node:util';
 import type { Packr } from 'msgpackr';
 import { msgpackr } from '../../util/packages.cjs';
-import { describe, enterObject, Refusal, assertEncodable, toEncodeError } from '../values/encodable.ts';
+import { assertEncodable, describe, enterObject, Refusal, withAncestors } from '../values/encodable.ts';
 import { encodeTyped } from './json-types.ts';
 import { setOwn } from '../values/own-property.ts';
 import { jsonOf, ownData } from '../../util/values/http-request.ts';
@@ -21,15 +21,12 @@ let packr: Packr | undefined;
  * @throws EncodeError for dates, decimals, UUIDs, sets and larger integers, which Python also rejects
  */
 export function packMsgpack(value: unknown): Buffer {
-  const ancestors: object[] = [];
-  try {
+  return withAncestors((ancestors) => {
     // Turn off `useRecords`. By default, msgpackr writes objects in its own "record" extension type instead of as
     // standard maps, and Python cannot read that.
     packr ??= new (msgpackr().Packr)({ useRecords: false, variableMapSize: true });
     return packr.pack(toPlain(value, ancestors));
-  } catch (error) {
-    throw toEncodeError(error, ancestors);
-  }
+  });
 }
 
 function toPlain(value: unknown, ancestors: object[]): unknown {

@@ -7,12 +7,13 @@
  */
 import { types } from 'node:util';
 import { toBuffer } from '../values/bytes.ts';
-import { describe, enterObject, Refusal, assertEncodable, toEncodeError } from '../values/encodable.ts';
+import { assertEncodable, describe, enterObject, Refusal, withAncestors } from '../values/encodable.ts';
 import { encodeTyped } from './json-types.ts';
 import { isTooLongInt, formatNumber } from '../values/python-number.ts';
 import { dateIsoformat, PlainDate } from '../values/typed-values.ts';
 import { resolvePlain } from './yaml-scalar.ts';
 import { jsonOf, ownData } from '../../util/values/http-request.ts';
+import { append } from '../../util/values/append.ts';
 
 /**
  * Maximum length of a key that is written as `key: value`. Longer ones use YAML's explicit `? key` form. PyYAML's limit
@@ -33,38 +34,23 @@ interface RenderedNode {
 
 /** @throws EncodeError for values that safe_dump also rejects: decimals, UUIDs, times, errors and cycles */
 export function dumpYaml(value: unknown): string {
-  const ancestors: object[] = [];
-  try {
-    const { head, lines } = write(value, ancestors);
-    if (head === '') return `${lines.join('\n')}\n`;
-    if (head === '!!set') return `${[head, ...lines].join('\n')}\n`;
-    // If the whole document is one unquoted scalar, such as `42`, end it with YAML's document end marker `...`, as
-    // PyYAML does. Values that start with a quote, tag or bracket need no marker.
-    const end = /^["'![{]/.test(head) ? [] : ['...'];
-    return `${[head, ...indented(lines), ...end].join('\n')}\n`;
-  } catch (error) {
-    throw toEncodeError(error, ancestors);
-  }
+  const { head, lines } = withAncestors((ancestors) => write(value, ancestors));
+  if (head === '') return `${lines.join('\n')}\n`;
+  if (head === '!!set') return `${[head, ...lines].join('\n')}\n`;
+  // If the whole document is one unquoted scalar, such as `42`, end it with YAML's document end marker `...`, as
+  // PyYAML does. Values that start with a quote, tag or bracket need no marker.
+  const end = /^["'![{]/.test(head) ? [] : ['...'];
+  return `${[head, ...indented(lines), ...end].join('\n')}\n`;
 }
 
 function write(value: unknown, ancestors: object[]): RenderedNode {
-  switch (typeof value) {
-    case 'string':
-    case 'number':
-    case 'bigint':
-    case 'boolean':
-    case 'undefined':
-      return { head: scalar(value), lines: [] };
-    case 'object': {
-      if (value === null) return { head: 'null', lines: [] };
-      enterObject(value, ancestors);
-      const written = writeObject(value, ancestors);
-      ancestors.pop();
-      return written;
-    }
-    default:
-      throw new Refusal(`${describe(value)} is not serializable`, value);
-  }
+  if (typeof value === 'function' || typeof value === 'symbol')
+    throw new Refusal(`${describe(value)} is not serializable`, value);
+  if (typeof value !== 'object' || value === null) return { head: scalar(value), lines: [] };
+  enterObject(value, ancestors);
+  const written = writeObject(value, ancestors);
+  ancestors.pop();
+  return written;
 }
 
 function writeObject(value: object, ancestors: object[]): RenderedNode {
@@ -134,11 +120,6 @@ function withIndicator(indicator: string, { head, lines }: RenderedNode): string
 }
 
 const indented = (lines: readonly string[]): string[] => lines.map((line) => `  ${line}`);
-
-/** Appends in a loop, because `push(...lines)` would overflow the stack for a long list. */
-function append(target: string[], lines: readonly string[]): void {
-  for (const line of lines) target.push(line);
-}
 
 function scalar(value: unknown): string {
   if (typeof value === 'string') return stringScalar(value);

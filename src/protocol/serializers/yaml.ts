@@ -194,8 +194,8 @@ class YamlConstructor {
       const item = this.construct(value);
       size += item.size;
       if (isMerge) {
-        const { pairs, count } = this.#mergedPairs(item.value);
-        size += count;
+        const pairs = this.#mergedPairs(item.value);
+        size += pairs.length;
         // The merge key `<<: [a, b]` copies the pairs of `a` and `b` into this mapping, and YAML says that `a` wins on
         // a conflict. Pairs added later override earlier ones, so `#mergedPairs` returns those of `b` first.
         for (const pair of pairs) merged.push(pair);
@@ -222,7 +222,7 @@ class YamlConstructor {
     return this.construct(key).value;
   }
 
-  #mergedPairs(source: unknown): { pairs: Pairs; count: number } {
+  #mergedPairs(source: unknown): Pairs {
     const sources: unknown[] = Array.isArray(source) ? [...(source as unknown[])].reverse() : [source];
     const pairs: Pairs = [];
     for (const each of sources) {
@@ -233,7 +233,7 @@ class YamlConstructor {
       }
       for (const pair of sourcePairs) pairs.push(pair);
     }
-    return { pairs, count: pairs.length };
+    return pairs;
   }
 }
 

@@ -5,6 +5,7 @@
 import { DecodeError } from '../../errors.ts';
 import { zoneOffsetMinutes } from './iso8601.ts';
 import { shareType } from '../../util/values/share-type.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 
 const SECONDS_PER_DAY = 86_400;
 const MAX_DAYS = 999_999_999;
@@ -70,12 +71,7 @@ export class TimeZone {
 const modulo = (value: number, divisor: number): number => ((value % divisor) + divisor) % divisor;
 
 export function isZoneName(name: string): boolean {
-  try {
-    zoneOffsetMinutes(name, 0);
-    return true;
-  } catch {
-    return false;
-  }
+  return tryOr(() => zoneOffsetMinutes(name, 0), null) !== null;
 }
 
 for (const [name, type] of Object.entries({ Duration, TimeZone })) shareType(type, name);

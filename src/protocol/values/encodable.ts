@@ -36,6 +36,16 @@ export function enterObject(value: object, ancestors: object[]): void {
   ancestors.push(value);
 }
 
+/** Calls an encoder with an empty `ancestors` array. @throws EncodeError */
+export function withAncestors<Encoded>(encode: (ancestors: object[]) => Encoded): Encoded {
+  const ancestors: object[] = [];
+  try {
+    return encode(ancestors);
+  } catch (error) {
+    throw toEncodeError(error, ancestors);
+  }
+}
+
 /** Converts an error thrown during encoding to an EncodeError that states which part of the value failed, and why. */
 export function toEncodeError(error: unknown, ancestors: readonly object[]): EncodeError {
   const reason = errorMessage(error);

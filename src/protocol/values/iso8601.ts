@@ -4,7 +4,7 @@
  *
  * Instants are fractional milliseconds, which represent Python's microseconds exactly for the years 1830 to 2109.
  */
-import { formatIsoDate, formatIsoTime, fromInstant } from './python-iso.ts';
+import { firstMondayOf, formatIsoDate, formatIsoTime, fromInstant, isRealDate, utcMidnight } from './python-iso.ts';
 
 export interface IsoInstant {
   /**
@@ -83,37 +83,21 @@ function naive(epochMs: number | null): IsoInstant | null {
 
 function calendarDay(year: string | undefined, month: string | undefined, day: string | undefined): number | null {
   const [y, m, d] = [Number(year), Number(month), Number(day)];
-  if (y < 1 || m < 1 || m > 12 || d < 1 || d > daysInMonth(y, m)) return null;
-  return utcDay(y, m - 1, d);
+  return isRealDate({ year: y, month: m, day: d }) ? utcMidnight(y, m, d) : null;
 }
 
 function weekDay(year: string | undefined, week: string | undefined, day: string | undefined): number | null {
   const [y, w, d] = [Number(year), Number(week), Number(day)];
   if (y < 1 || w < 1 || w > 53 || d < 1 || d > 7) return null;
-  // ISO week 1 is the week that contains January 4.
-  const january4 = utcDay(y, 0, 4);
-  const weekdayOfJanuary4 = (new Date(january4).getUTCDay() + 6) % 7;
-  const dayMs = january4 + ((w - 1) * 7 + (d - 1) - weekdayOfJanuary4) * DAY_MS;
+  const dayMs = firstMondayOf(y) + ((w - 1) * 7 + (d - 1)) * DAY_MS;
   const resultYear = new Date(dayMs).getUTCFullYear();
   return resultYear < 1 || resultYear > MAX_YEAR ? null : dayMs;
 }
 
 function ordinalDay(year: string | undefined, ordinal: string | undefined): number | null {
   const [y, n] = [Number(year), Number(ordinal)];
-  if (y < 1 || n < 1 || n > 337 + daysInMonth(y, 2)) return null;
-  return utcDay(y, 0, n);
-}
-
-function daysInMonth(year: number, month: number): number {
-  return new Date(utcDay(year, month, 0)).getUTCDate();
-}
-
-/**
- * Returns midnight UTC of a date in epoch milliseconds. Uses setUTCFullYear, because Date.UTC maps years below 100 to
- * 19xx.
- */
-function utcDay(year: number, monthIndex: number, day: number): number {
-  return new Date(0).setUTCFullYear(year, monthIndex, day);
+  const dayMs = utcMidnight(y, 1, n);
+  return y >= 1 && new Date(dayMs).getUTCFullYear() === y ? dayMs : null;
 }
 
 /**

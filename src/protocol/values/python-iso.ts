@@ -35,7 +35,7 @@ const DATE_TIME_PATTERN = new RegExp(`^(?:${CALENDAR}|${WEEK})(?:.${TIME})?$`, '
 const TIME_PATTERN = new RegExp(`^T?${TIME}$`, 'u');
 
 /** Returns midnight UTC of a date in epoch milliseconds. Unlike Date.UTC, it does not map year 99 to 1999. */
-function utcMidnight(year: number, month: number, day: number): number {
+export function utcMidnight(year: number, month: number, day: number): number {
   return new Date(0).setUTCFullYear(year, month - 1, day);
 }
 
@@ -50,10 +50,15 @@ function isRealTime(time: IsoTime): boolean {
   return time.offsetMicroseconds === null || Math.abs(time.offsetMicroseconds) < MICROSECONDS_PER_DAY;
 }
 
+/** Returns midnight UTC of the Monday of ISO week 1, which is the week that contains January 4. */
+export function firstMondayOf(year: number): number {
+  const fourth = utcMidnight(year, 1, 4);
+  return fourth - ((new Date(fourth).getUTCDay() + 6) % 7) * MS_PER_DAY;
+}
+
 function fromIsoWeek(year: number, week: number, weekday: number): IsoDate | null {
   if (year < 1 || week < 1 || week > 53 || weekday < 1 || weekday > 7) return null;
-  const fourth = utcMidnight(year, 1, 4); // January 4 is always in ISO week 1
-  const firstMonday = fourth - ((new Date(fourth).getUTCDay() + 6) % 7) * MS_PER_DAY;
+  const firstMonday = firstMondayOf(year);
   const thursday = new Date(firstMonday + ((week - 1) * 7 + 3) * MS_PER_DAY);
   if (thursday.getUTCFullYear() !== year) return null; // this year has no week 53
   const date = new Date(firstMonday + ((week - 1) * 7 + weekday - 1) * MS_PER_DAY);

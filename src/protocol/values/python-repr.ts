@@ -12,6 +12,7 @@ import { floatRepr, WholeFloat } from './python-number.ts';
 import { DateTime, Decimal, PlainDate, PlainTime, Uuid } from './typed-values.ts';
 import { fromInstant, parseIsoDateTime, type IsoTime } from './python-iso.ts';
 import { jsonOf, ownData } from '../../util/values/http-request.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 
 /** Marks a list to be formatted as a Python tuple. In JSON it is serialized as an ordinary array. */
 export class Tuple {
@@ -75,11 +76,9 @@ export function scalarRepr(value: unknown): string | null {
 export function opaqueRepr(value: unknown): string {
   if (typeof value === 'function') return `<function ${value.name || '<lambda>'}>`;
   if (typeof value === 'symbol') return `<${value.toString()}>`;
-  try {
-    return typeof value === 'object' && value !== null ? objectRepr(value) : String(value);
-  } catch {
-    return '<unrepresentable object>'; // a getter of the value threw
-  }
+  if (typeof value !== 'object' || value === null) return String(value);
+  // A getter of the value may throw.
+  return tryOr(() => objectRepr(value), '<unrepresentable object>');
 }
 
 /**
@@ -204,12 +203,9 @@ function tupleRepr(items: readonly unknown[], ancestors: object[]): string {
 }
 
 function dictRepr(value: object, ancestors: object[]): string {
-  let entries: [unknown, unknown][];
-  try {
-    entries = dictEntries(value);
-  } catch {
-    return '<unrepresentable object>'; // a getter of the value threw
-  }
+  // A getter of the value may throw.
+  const entries = tryOr(() => dictEntries(value), null);
+  if (entries === null) return '<unrepresentable object>';
   return `{${entries.map(([key, item]) => `${repr(key, ancestors)}: ${repr(item, ancestors)}`).join(', ')}}`;
 }
 

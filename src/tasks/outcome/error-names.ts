@@ -5,6 +5,7 @@
 import { getSystemErrorMap } from 'node:util';
 import { identifyClass, identifyError, type ClassIdentity } from '../../protocol/values/error-identity.ts';
 import { readLibraryError } from './library-errors.ts';
+import { BASE_CLASSES } from '../../protocol/values/python-exceptions.ts';
 
 /** These match every thrown value, because each reaches Python as an Exception. */
 const ROOTS = ['Exception', 'BaseException'];
@@ -17,50 +18,6 @@ const UNNAMED_CLASSES: ReadonlySet<unknown> = new Set(['Error', 'Object']);
 
 /** Bounds the walk up the prototypes, which a Proxy can make endless. */
 const MAX_CLASSES = 32;
-
-/** The direct subclasses of Python's built-in exceptions. Those of Exception are covered by ROOTS. */
-const SUBCLASSES: Readonly<Record<string, readonly string[]>> = {
-  ArithmeticError: ['FloatingPointError', 'OverflowError', 'ZeroDivisionError'],
-  ConnectionError: ['BrokenPipeError', 'ConnectionAbortedError', 'ConnectionRefusedError', 'ConnectionResetError'],
-  ImportError: ['ModuleNotFoundError'],
-  IndentationError: ['TabError'],
-  LookupError: ['IndexError', 'KeyError'],
-  NameError: ['UnboundLocalError'],
-  OSError: [
-    'BlockingIOError',
-    'ChildProcessError',
-    'ConnectionError',
-    'FileExistsError',
-    'FileNotFoundError',
-    'InterruptedError',
-    'IsADirectoryError',
-    'NotADirectoryError',
-    'PermissionError',
-    'ProcessLookupError',
-    'TimeoutError',
-  ],
-  RuntimeError: ['NotImplementedError', 'RecursionError'],
-  SyntaxError: ['IndentationError'],
-  UnicodeError: ['UnicodeDecodeError', 'UnicodeEncodeError', 'UnicodeTranslateError'],
-  ValueError: ['UnicodeError'],
-  Warning: [
-    'BytesWarning',
-    'DeprecationWarning',
-    'EncodingWarning',
-    'FutureWarning',
-    'ImportWarning',
-    'PendingDeprecationWarning',
-    'ResourceWarning',
-    'RuntimeWarning',
-    'SyntaxWarning',
-    'UnicodeWarning',
-    'UserWarning',
-  ],
-};
-
-const BASES: ReadonlyMap<string, string> = new Map(
-  Object.entries(SUBCLASSES).flatMap(([base, names]) => names.map((name) => [name, base] as const)),
-);
 
 /** Python has three names for this one class. */
 const OS_ERROR_NAMES = ['OSError', 'IOError', 'EnvironmentError'];
@@ -128,7 +85,7 @@ function pythonNames({ excType, excModule }: ClassIdentity): string[] {
 function builtinNames(name: string | undefined): string[] {
   if (name === undefined) return [];
   const own = OS_ERROR_NAMES.includes(name) ? OS_ERROR_NAMES : [name];
-  return [...own.flatMap((each) => [each, `builtins.${each}`]), ...builtinNames(BASES.get(name))];
+  return [...own.flatMap((each) => [each, `builtins.${each}`]), ...builtinNames(BASE_CLASSES.get(name))];
 }
 
 /** Returns the exception that Python raises in place of a system error of Node.js, or undefined for other errors. */

@@ -26,3 +26,20 @@ export function listOf(value: unknown): unknown[] {
   if (value === undefined || value === null) return [];
   return Array.isArray(value) ? [...(value as unknown[])] : [value];
 }
+
+/** Returns an object that is not an array as it is, and an empty object for any other value. */
+export function recordOf(value: unknown): Record<string, unknown> {
+  return isObjectNotArray(value) ? value : {};
+}
+
+/** Reads a property. Returns undefined if the value is not an object. */
+export function propertyOf(value: unknown, name: string): unknown {
+  return typeof value === 'object' && value !== null ? Reflect.get(value, name) : undefined;
+}
+
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return (
+    ((typeof value === 'object' && value !== null) || typeof value === 'function') &&
+    typeof (value as { then?: unknown }).then === 'function'
+  );
+}

@@ -87,12 +87,9 @@ describe('the JSON scanner', () => {
     expect(() => scan('['.repeat(1e6))).toThrow('JSON ends too early');
   });
 
-  test('enforces maxDepth and maxIntDigits', () => {
-    expect(() => skipValue('[[1]]', 0, { maxDepth: 2 })).not.toThrow();
-    expect(() => skipValue('[[[]]]', 0, { maxDepth: 2 })).toThrow('deeper than 2 levels');
-    expect(() => skipValue('-123', 0, { maxIntDigits: 3 })).not.toThrow();
-    expect(() => skipValue('{"a": [1234]}', 0, { maxIntDigits: 3 })).toThrow('more than 3 digits');
-    expect(() => skipValue('1234.5', 0, { maxIntDigits: 3 })).not.toThrow();
+  test('enforces maxDepth', () => {
+    expect(() => skipValue('[[1]]', 0, 2)).not.toThrow();
+    expect(() => skipValue('[[[]]]', 0, 2)).toThrow('deeper than 2 levels');
   });
 });
 
