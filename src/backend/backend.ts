@@ -7,12 +7,13 @@ import { BackendError } from '../errors.ts';
 import type { ResultRecord, TaskMeta } from '../protocol/result-meta.ts';
 import type { ValueOwner } from '../log/warn-once.ts';
 import type { LoadJson } from '../protocol/serializers/json.ts';
-import { NoChords, type Chords } from './chords.ts';
+import type { Chords } from './chords.ts';
 import type { RedisPort } from '../redis/base/port.ts';
-import { NoGroups, type Groups } from './groups.ts';
-import { NoKeyValue, type KeyValue } from './key-value.ts';
+import type { Groups } from './groups.ts';
+import type { KeyValue } from './key-value.ts';
 import type { WaitOptions } from './awaited-results.ts';
 import type { Credit } from '../redis/memory/credit.ts';
+import { noStore } from './progress.ts';
 
 export interface OpenOptions {
   /** Retries writes forever, however long the backend is unreachable. Workers set this. @defaultValue false */
@@ -122,38 +123,50 @@ export interface Backend {
   close(): Promise<void>;
 }
 
+const refusing = (what?: string) => (): Promise<never> => Promise.reject(noStore(what));
+
+const noChord = (): Promise<never> =>
+  Promise.reject(
+    new BackendError('chords are counted in the result backend, and none is configured: set result_backend'),
+  );
+
+/** Chords cannot work without a result backend, so every method rejects. */
+export const NO_CHORDS: Chords = {
+  setSize: noChord,
+  addToSize: noChord,
+  add: noChord,
+  read: noChord,
+  size: noChord,
+  hold: noChord,
+  end: noChord,
+};
+
 /** Used when `result_backend` is not set. Storing is a no-op so that tasks can run, and reading a result throws. */
 export class DisabledBackend implements Backend {
   readonly displayUrl = 'disabled';
   readonly isEnabled = false;
-  readonly values = new NoKeyValue();
-  readonly chords = new NoChords();
+  /** Every method rejects, because silently losing a checkpoint would be worse than an error. */
+  readonly values: KeyValue = {
+    get: refusing(),
+    set: refusing(),
+    getFields: refusing(),
+    delete: refusing(),
+    getMany: refusing(),
+    append: refusing('job logs'),
+    takeTurn: refusing('throttles'),
+  };
+  readonly chords = NO_CHORDS;
   readonly redis = null;
-  readonly groups = new NoGroups();
+  readonly groups: Groups = { save: refusing('groups'), restore: refusing('groups'), delete: refusing('groups') };
   readonly metas = NO_METAS;
+  readonly fetch = noResult;
+  readonly fetchMany = noResult;
+  readonly wait = noResult;
+  readonly watch = noMeta;
+  readonly forget = noResult;
 
   async store(): Promise<void> {
     // Results are discarded when there is no backend.
-  }
-
-  async fetch(): Promise<TaskMeta> {
-    throw noBackend();
-  }
-
-  async fetchMany(): Promise<(TaskMeta | Error)[]> {
-    throw noBackend();
-  }
-
-  async wait(): Promise<TaskMeta> {
-    throw noBackend();
-  }
-
-  watch(): () => void {
-    throw noBackend();
-  }
-
-  async forget(): Promise<void> {
-    throw noBackend();
   }
 
   async close(): Promise<void> {
@@ -162,9 +175,9 @@ export class DisabledBackend implements Backend {
 }
 
 function noMeta(): never {
-  throw noBackend();
+  throw new BackendError('no result backend is configured: set result_backend (redis://...) to read results');
 }
 
-function noBackend(): BackendError {
-  return new BackendError('no result backend is configured: set result_backend (redis://...) to read results');
+async function noResult(): Promise<never> {
+  return noMeta();
 }

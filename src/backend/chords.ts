@@ -12,7 +12,6 @@
  */
 import type { Config } from '../config/config.ts';
 import { SETTINGS } from '../config/table.ts';
-import { BackendError } from '../errors.ts';
 import type { ResultTuple } from '../protocol/result-meta.ts';
 
 /** The outcome of one task in a chord's header. */
@@ -94,39 +93,4 @@ export interface Chords {
  */
 export function completionLockMs(config: Config): number {
   return Math.ceil((config.celeriacLeaseSeconds || SETTINGS.celeriac_lease_seconds.default) * 1000);
-}
-
-/** Used when there is no result backend. Chords cannot work without one, so every method throws. */
-export class NoChords implements Chords {
-  async setSize(): Promise<void> {
-    throw noStore();
-  }
-
-  async addToSize(): Promise<void> {
-    throw noStore();
-  }
-
-  async add(): Promise<AddPartReply> {
-    throw noStore();
-  }
-
-  async read(): Promise<ChordPart[]> {
-    throw noStore();
-  }
-
-  async size(): Promise<number | null> {
-    throw noStore();
-  }
-
-  async hold(): Promise<boolean> {
-    throw noStore();
-  }
-
-  async end(): Promise<void> {
-    throw noStore();
-  }
-}
-
-function noStore(): BackendError {
-  return new BackendError('chords are counted in the result backend, and none is configured: set result_backend');
 }

@@ -3,7 +3,6 @@
  * header.
  * Counterparts: _save_group, _restore_group and _delete_group of celery/backends/base.py, 5.7.0.
  */
-import { BackendError } from '../errors.ts';
 import type { ResultTuple } from '../protocol/result-meta.ts';
 
 export interface Groups {
@@ -17,22 +16,4 @@ export interface Groups {
    */
   restore(groupId: string): Promise<unknown>;
   delete(groupId: string): Promise<void>;
-}
-
-export class NoGroups implements Groups {
-  async save(): Promise<void> {
-    throw noStore();
-  }
-
-  async restore(): Promise<unknown> {
-    throw noStore();
-  }
-
-  async delete(): Promise<void> {
-    throw noStore();
-  }
-}
-
-function noStore(): BackendError {
-  return new BackendError('groups are kept in the result backend, and none is configured: set result_backend');
 }

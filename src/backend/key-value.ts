@@ -175,24 +175,6 @@ export class MemoryKeyValue implements KeyValue {
   }
 }
 
-/**
- * Used when there is no result backend. Every method throws, because silently losing a checkpoint would be worse than
- * an error.
- */
-export class NoKeyValue implements KeyValue {
-  readonly get = refusing();
-  readonly set = refusing();
-  readonly getFields = refusing();
-  readonly delete = refusing();
-  readonly getMany = refusing();
-  readonly append = refusing('job logs');
-  readonly takeTurn = refusing('throttles');
-}
-
-function refusing(what?: string): () => Promise<never> {
-  return () => Promise.reject(noStore(what));
-}
-
 function rename(entries: Map<string, unknown>, from: string, to: string): void {
   if (entries.has(from)) entries.set(to, entries.get(from));
   entries.delete(from);

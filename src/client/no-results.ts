@@ -1,7 +1,5 @@
 /** Stands in for the result backend while a test records calls. */
 import { DisabledBackend, type Backend } from '../backend/backend.ts';
-import { NoChords } from '../backend/chords.ts';
-import { NoGroups } from '../backend/groups.ts';
 import { BackendError } from '../errors.ts';
 
 /** Returns a backend that accepts the writes that sending a chord needs, and fails reads at once. */
@@ -13,10 +11,11 @@ export function noResults(): Backend {
     );
   };
   const reject = async (): Promise<never> => refuse();
-  return Object.assign<Backend, Partial<Backend>>(new DisabledBackend(), {
+  const backend = new DisabledBackend();
+  return Object.assign<Backend, Partial<Backend>>(backend, {
     isEnabled: true,
-    chords: Object.assign(new NoChords(), { setSize: discard, addToSize: discard }),
-    groups: Object.assign(new NoGroups(), { save: discard }),
+    chords: { ...backend.chords, setSize: discard, addToSize: discard },
+    groups: { ...backend.groups, save: discard },
     fetch: reject,
     fetchMany: reject,
     wait: reject,

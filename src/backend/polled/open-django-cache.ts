@@ -11,7 +11,7 @@ import type { Backend, OpenOptions } from '../backend.ts';
 import type { BackendChoice } from '../choice.ts';
 import { openRedisBackend } from '../redis/open-redis.ts';
 import { openBrokerStorage, PolledBackend, type ResultStore } from './polled-backend.ts';
-import { UnlockedChords } from './unlocked-chords.ts';
+import { UNLOCKED_CHORDS } from './unlocked-chords.ts';
 
 /** @throws ConfigError */
 export async function openDjangoCache(
@@ -50,7 +50,7 @@ export async function openDjangoCache(
   };
   return new PolledBackend({
     results,
-    chords: new UnlockedChords(),
+    chords: UNLOCKED_CHORDS,
     brokerStorage: openBrokerStorage(config, options),
     logger,
     config,

@@ -4,27 +4,18 @@
  * Counterpart: fallback_chord_unlock of celery/backends/base.py, 5.7.0.
  */
 import { BackendError } from '../../errors.ts';
-import { NoChords, type AddPartReply } from '../chords.ts';
+import type { Chords } from '../chords.ts';
+import { NO_CHORDS } from '../backend.ts';
 
-export class UnlockedChords extends NoChords {
-  readonly needsUnlockTask = true;
-
-  override async setSize(): Promise<void> {
-    // No size is stored, because the `celery.chord_unlock` task carries the list of header tasks.
-  }
-
-  override async size(): Promise<null> {
-    return null;
-  }
-
-  override async addToSize(): Promise<void> {
-    throw noAddToChord();
-  }
-
-  override async add(): Promise<AddPartReply> {
-    return 'counted';
-  }
-}
+export const UNLOCKED_CHORDS: Chords = {
+  ...NO_CHORDS,
+  needsUnlockTask: true,
+  // No size is stored, because the `celery.chord_unlock` task carries the list of header tasks.
+  setSize: () => Promise.resolve(),
+  size: () => Promise.resolve(null),
+  addToSize: () => Promise.reject(noAddToChord()),
+  add: () => Promise.resolve('counted'),
+};
 
 export function noAddToChord(): BackendError {
   return new BackendError('addToChord needs results in Redis, as in Celery: use task.replace() with a group instead');

@@ -3,6 +3,7 @@ import { BackendError, ConfigError } from '../../errors.ts';
 import { requireShared } from '../../util/system/shared-packages.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import type { Name, SqlSyntax, Statement, Value } from './statement.ts';
+import { propertyOf } from '../../util/values/objects.ts';
 
 /** A result row. Timestamps are strings, and binary columns are Buffers. */
 export type Row = Readonly<Record<string, unknown>>;
@@ -41,7 +42,7 @@ export class DriverError extends Error {
   constructor(kind: DatabaseErrorKind, cause: unknown) {
     // Fall back to the error code if there is no message. When a host name resolves to several addresses and all fail,
     // Node's connection error has a code but an empty message.
-    super(String(fieldOf(cause, 'message') || fieldOf(cause, 'code')), { cause });
+    super(String(propertyOf(cause, 'message') || propertyOf(cause, 'code')), { cause });
     this.kind = kind;
   }
 }
@@ -93,11 +94,6 @@ export interface Driver {
   /** Creates a connection without opening it. Its transactions wait about `lockWaitMs` for a locked row. */
   connection(lockWaitMs: number): Connection;
   classifyError(error: unknown): DatabaseErrorKind;
-}
-
-/** Reads a property of a driver error. Returns undefined if the error is not an object. */
-export function fieldOf(error: unknown, name: string): unknown {
-  return typeof error === 'object' && error !== null ? (error as Record<string, unknown>)[name] : undefined;
 }
 
 /**

@@ -6,6 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { decodeSecret } from '../../config/read-text.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 
 type Parameters = Readonly<Record<string, string | undefined>>;
 
@@ -24,11 +25,7 @@ export function libpqEnvironment(): Parameters {
 
 /** Returns the name of the system's user, which libpq takes if no user is named. A container's user may have none. */
 export function systemUser(): string | undefined {
-  try {
-    return userInfo().username;
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => userInfo().username, undefined);
 }
 
 /** Returns the path of a file in the user's home folder, or undefined if there is no such file. */
@@ -74,11 +71,6 @@ export function defaultSocketFolder(port = DEFAULT_PORT): string | undefined {
 /** Returns the lines that are not comments. As in libpq, a file that cannot be read counts as empty. */
 function linesOf(file: string | undefined): string[] {
   if (file === undefined) return [];
-  try {
-    return decodeSecret(readFileSync(file))
-      .split('\n')
-      .filter((line) => !line.startsWith('#'));
-  } catch {
-    return [];
-  }
+  const lines = tryOr(() => decodeSecret(readFileSync(file)).split('\n'), []);
+  return lines.filter((line) => !line.startsWith('#'));
 }

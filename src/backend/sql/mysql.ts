@@ -7,7 +7,6 @@ import type { ConnectionOptions } from 'node:tls';
 import type mysql from 'mysql2';
 import { ConfigError } from '../../errors.ts';
 import {
-  fieldOf,
   loadPackage,
   type QueryResult,
   type Connection,
@@ -19,6 +18,7 @@ import {
 import { NAIVE_TIMES } from './naive-times.ts';
 import { list, sql, type Value } from './statement.ts';
 import type { ServerTarget } from './url.ts';
+import { propertyOf } from '../../util/values/objects.ts';
 
 const DIALECT: Dialect = {
   ...NAIVE_TIMES,
@@ -89,7 +89,7 @@ class MysqlConnection implements Connection {
     try {
       await this.#connect(tls);
     } catch (error) {
-      if (fieldOf(error, 'code') !== 'HANDSHAKE_NO_SSL_SUPPORT' || !isTlsOptional) throw error;
+      if (propertyOf(error, 'code') !== 'HANDSHAKE_NO_SSL_SUPPORT' || !isTlsOptional) throw error;
       this.close();
       await this.#connect(null);
     }
@@ -181,8 +181,8 @@ const BAD_VALUES: ReadonlySet<unknown> = new Set([1118, PACKET_TOO_LARGE, 1265, 
 const BUSY: ReadonlySet<unknown> = new Set([1203, 1226, 1461]);
 
 function classifyError(error: unknown): DatabaseErrorKind {
-  const number = fieldOf(error, 'errno');
-  const state = String(fieldOf(error, 'sqlState'));
+  const number = propertyOf(error, 'errno');
+  const state = String(propertyOf(error, 'sqlState'));
   if (number === NO_TABLE) return 'no table';
   if (number === LOCK_WAIT_TIMEOUT) return 'locked';
   if (BAD_VALUES.has(number) || /^(?:22|23|45)/u.test(state)) return 'refused';

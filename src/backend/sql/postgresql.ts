@@ -5,7 +5,6 @@
 import { Socket } from 'node:net';
 import type pg from 'pg';
 import {
-  fieldOf,
   loadPackage,
   type QueryResult,
   type Connection,
@@ -17,6 +16,7 @@ import {
 import { ON_CONFLICT } from './on-conflict.ts';
 import { quoted, sql, type Value } from './statement.ts';
 import type { ServerTarget } from './url.ts';
+import { propertyOf } from '../../util/values/objects.ts';
 
 const DIALECT: Dialect = {
   ...ON_CONFLICT,
@@ -90,7 +90,7 @@ class PostgresqlConnection implements Connection {
     try {
       await this.#connect(tls ?? false);
     } catch (error) {
-      const hasNoTls = String(fieldOf(error, 'message')).includes('does not support SSL');
+      const hasNoTls = String(propertyOf(error, 'message')).includes('does not support SSL');
       if (!hasNoTls || !isTlsOptional) throw error;
       this.#socket.destroy();
       this.#socket = new Socket();
@@ -146,7 +146,7 @@ class PostgresqlConnection implements Connection {
 
 /** Classifies an error by its SQLSTATE, whose first two characters are the error class. */
 function classifyError(error: unknown): DatabaseErrorKind {
-  const state = fieldOf(error, 'severity') === undefined ? '' : String(fieldOf(error, 'code'));
+  const state = propertyOf(error, 'severity') === undefined ? '' : String(propertyOf(error, 'code'));
   if (state === '55P03') return 'locked';
   if (state === '42P01' || state === '3F000') return 'no table';
   // These error classes (invalid data, constraint violation, exceeded limit, exception in a trigger) would recur on

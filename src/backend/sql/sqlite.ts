@@ -7,20 +7,14 @@ import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { types } from 'node:util';
 import { pause } from '../../util/async/sleep.ts';
-import {
-  fieldOf,
-  type QueryResult,
-  type Connection,
-  type Dialect,
-  type Driver,
-  type Row,
-  type DatabaseErrorKind,
-} from './driver.ts';
+import type { QueryResult, Connection, Dialect, Driver, Row, DatabaseErrorKind } from './driver.ts';
 import { NAIVE_TIMES } from './naive-times.ts';
 import { ON_CONFLICT } from './on-conflict.ts';
 import { SqliteHost, type HostedFile } from './sqlite-host.ts';
 import { sql, type Value } from './statement.ts';
 import type { FileTarget } from './url.ts';
+import { propertyOf } from '../../util/values/objects.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 
 const DIALECT: Dialect = {
   ...ON_CONFLICT,
@@ -42,7 +36,7 @@ const MAX_PAUSE_MS = 20;
 const BUSY = 5;
 const REFUSED = Object.values({ TOOBIG: 18, CONSTRAINT: 19, MISMATCH: 20 });
 const DENIED = Object.values({ ERROR: 1, PERM: 3, READONLY: 8, CORRUPT: 11, AUTH: 23, NOTADB: 26 });
-const codeOf = (error: unknown): number => Number(fieldOf(error, 'errcode')) & 0xff;
+const codeOf = (error: unknown): number => Number(propertyOf(error, 'errcode')) & 0xff;
 
 /** Saved at load time. If a test's fake timers replaced it, all writes would stop. */
 const { setImmediate } = globalThis;
@@ -114,12 +108,8 @@ class SqliteConnection implements Connection {
 
 /** Returns a value that changes when another file takes this path, or null if there is no file to open. */
 function identityOf(path: string): string | null {
-  try {
-    const { dev, ino } = statSync(path, { bigint: true });
-    return `${dev}:${ino}`;
-  } catch {
-    return null;
-  }
+  const stats = tryOr(() => statSync(path, { bigint: true }), null);
+  return stats && `${stats.dev}:${stats.ino}`;
 }
 
 function withBuffers(row: Record<string, unknown>): Row {
@@ -128,7 +118,7 @@ function withBuffers(row: Record<string, unknown>): Row {
 }
 
 function classifyError(error: unknown): DatabaseErrorKind {
-  if (/^no such (?:table|file)/u.test(String(fieldOf(error, 'message')))) return 'no table';
+  if (/^no such (?:table|file)/u.test(String(propertyOf(error, 'message')))) return 'no table';
   if (REFUSED.includes(codeOf(error))) return 'refused';
   return DENIED.includes(codeOf(error)) ? 'denied' : 'transient';
 }

@@ -8,6 +8,7 @@
  */
 import { BackendError } from '../../errors.ts';
 import type { PartPlace } from '../chords.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 
 /** The first element of a task's result tuple. */
 type Head = [id: string, parent: unknown];
@@ -36,7 +37,9 @@ export class ChordCounter {
   /** @throws BackendError if `subTasks` is not a list of result tuples */
   constructor(subTasks: string, count: number) {
     this.count = count;
-    this.#tuples = parsed(subTasks);
+    const tuples = tryOr((): unknown => JSON.parse(subTasks), null);
+    if (!Array.isArray(tuples)) throw unreadable();
+    this.#tuples = tuples;
     this.members = this.#tuples.map((tuple, index) => this.#read(tuple, index, 0));
   }
 
@@ -105,16 +108,6 @@ export class ChordCounter {
     this.#occurrences.set(id, [...(this.#occurrences.get(id) ?? []), { head: head as Head, index }]);
     return id;
   }
-}
-
-function parsed(subTasks: string): unknown[] {
-  try {
-    const tuples: unknown = JSON.parse(subTasks);
-    if (Array.isArray(tuples)) return tuples;
-  } catch {
-    // Invalid JSON falls through to the error below.
-  }
-  throw unreadable();
 }
 
 function unreadable(): BackendError {

@@ -12,7 +12,7 @@ import { isPlainObject } from '../../util/values/objects.ts';
 import type { Row } from '../sql/driver.ts';
 import { Name } from '../sql/statement.ts';
 import type { CellCodec } from './cell-codec.ts';
-import { fitToColumn, stringColumn, type ResultFormat, type RowFormat } from './row-format.ts';
+import { fitToColumn, metaOfRow, stringColumn, type ResultFormat, type RowFormat } from './row-format.ts';
 import type { Cells, TableLayout } from './table.ts';
 
 export class DjangoRows implements RowFormat {
@@ -81,17 +81,7 @@ export class DjangoRows implements RowFormat {
       const [args, kwargs] = [await lenient('task_args'), await lenient('task_kwargs')];
       Object.assign(extra, { name, args, kwargs, worker: stringColumn(row, 'worker') });
     }
-    return {
-      taskId: stringColumn(row, 'task_id'),
-      status,
-      result: await this.#decode(row, 'result', status, loadJson),
-      traceback: stringColumn(row, 'traceback'),
-      children: Array.isArray(children) ? (children as unknown[]) : null,
-      dateDone: stringColumn(row, 'date_done'),
-      groupId: null,
-      parentId: null,
-      extra,
-    };
+    return metaOfRow(row, await this.#decode(row, 'result', status, loadJson), children, extra);
   }
 
   groupRow(groupId: string, tuple: ResultTuple): Cells {

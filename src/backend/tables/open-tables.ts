@@ -5,7 +5,7 @@ import type { Logger } from '../../log.ts';
 import type { Backend, OpenOptions } from '../backend.ts';
 import type { BackendChoice } from '../choice.ts';
 import { openBrokerStorage, PolledBackend } from '../polled/polled-backend.ts';
-import { UnlockedChords } from '../polled/unlocked-chords.ts';
+import { UNLOCKED_CHORDS } from '../polled/unlocked-chords.ts';
 import { retryPolicy, unlimitedRetries } from '../retry-policy.ts';
 import { Database } from '../sql/database.ts';
 import { DriverError, type Driver } from '../sql/driver.ts';
@@ -54,7 +54,7 @@ export async function openTables(
   const brokerStorage = openBrokerStorage(config, options);
   const chords = isDjango
     ? new DjangoChords({ database, results, locks: brokerStorage.locks, logger })
-    : new UnlockedChords();
+    : UNLOCKED_CHORDS;
   return new PolledBackend({ results, chords, brokerStorage, logger, config });
 }
 

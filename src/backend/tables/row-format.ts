@@ -41,6 +41,21 @@ export function fitToColumn(text: string | null | undefined, length = Infinity):
   return cut.replaceAll('\0', '\ufffd').toWellFormed();
 }
 
+/** Builds a result meta from the columns that both formats have, and the decoded values of the others. */
+export function metaOfRow(row: Row, result: unknown, children: unknown, extra: TaskMeta['extra']): TaskMeta {
+  return {
+    taskId: stringColumn(row, 'task_id'),
+    status: stringColumn(row, 'status') ?? '',
+    result,
+    traceback: stringColumn(row, 'traceback'),
+    children: Array.isArray(children) ? (children as unknown[]) : null,
+    dateDone: stringColumn(row, 'date_done'),
+    groupId: null,
+    parentId: null,
+    extra,
+  };
+}
+
 export function stringColumn(row: Row, column: string): string | null {
   const value = row[column] ?? null;
   if (value === null || typeof value === 'string') return value;

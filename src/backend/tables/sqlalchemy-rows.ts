@@ -17,7 +17,7 @@ import type { Row } from '../sql/driver.ts';
 import type { Query } from '../sql/session.ts';
 import { Name, sql } from '../sql/statement.ts';
 import type { CellCodec } from './cell-codec.ts';
-import { fitToColumn, stringColumn, type ResultFormat, type RowFormat } from './row-format.ts';
+import { fitToColumn, metaOfRow, stringColumn, type ResultFormat, type RowFormat } from './row-format.ts';
 import type { Cells, Table, TableLayout } from './table.ts';
 
 /** Length of the `name`, `worker` and `queue` columns. */
@@ -85,17 +85,8 @@ export class SqlalchemyRows implements RowFormat {
   async readTask(row: Row, loadJson?: LoadJson): Promise<TaskMeta> {
     const status = stringColumn(row, 'status') ?? '';
     const children = await this.#decode(row, 'children');
-    return {
-      taskId: stringColumn(row, 'task_id'),
-      status,
-      result: await this.#decode(row, 'result', status, loadJson),
-      traceback: stringColumn(row, 'traceback'),
-      children: Array.isArray(children) ? (children as unknown[]) : null,
-      dateDone: stringColumn(row, 'date_done'),
-      groupId: null,
-      parentId: null,
-      extra: stringColumn(row, 'name') === null ? {} : await this.#readExtended(row),
-    };
+    const result = await this.#decode(row, 'result', status, loadJson);
+    return metaOfRow(row, result, children, stringColumn(row, 'name') === null ? {} : await this.#readExtended(row));
   }
 
   groupRow(groupId: string, tuple: ResultTuple, format: ResultFormat): Cells {
