@@ -16,6 +16,7 @@ import {
   appOf,
   asSignature,
   Signature,
+  storesArguments,
   type FreezeOptions,
   type SignatureInit,
   type SignatureLike,
@@ -26,9 +27,7 @@ import type { Stamps } from './stamps.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { headerConfigOf, passedHeadersOf, sendingWith } from '../tasks/context/passed-headers.ts';
 import { findCurrentTask } from '../tasks/context/context.ts';
-
-type Args = readonly unknown[];
-type Kwargs = Readonly<Record<string, unknown>>;
+import type { Args, Kwargs } from '../tasks/arguments/binding.ts';
 
 /** Parameters that Celery's `chord.run` consumes instead of passing them to the header. */
 const RUN_PARAMETERS: ReadonlySet<string> = new Set(['app', 'interval', 'max_retries', 'eager', 'task_id']);
@@ -146,9 +145,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
     return nested(() => {
       const { taskId, groupId, groupIndex, chord, rootId, parentId } = options;
       const { body } = this;
-      const { header } = this;
-      const group = header instanceof Group ? header : new Group(header, {}, this.app);
-      this.kwargs['header'] = group;
+      const group = this.#headerGroup();
       const headerResult = group.freeze({ parentId, rootId, chord: chordOption(body) });
       this.options['task_id'] = group.id;
       if (body === null) return headerResult;
@@ -222,8 +219,7 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
   /** @internal */
   protected override addErrback(errback: SignatureLike): void {
     const { header } = this;
-    const { taskAllowErrorCbOnChordHeader } = isCanvasApp(this.app) ? this.app.canvas.config() : NO_SETTINGS;
-    if (taskAllowErrorCbOnChordHeader) {
+    if (isCanvasApp(this.app) && this.app.canvas.config().taskAllowErrorCbOnChordHeader) {
       // With `task_allow_error_cb_on_chord_header`, each header task gets a copy of the errback too. Celery copies it
       // with clone(immutable=True), which only sets a send option named `immutable` and does not make the signature
       // immutable. This copy does the same.
@@ -311,20 +307,17 @@ export class Chord<in Accepts extends Args = Args, out Result = unknown> extends
   }
 }
 
-const NO_SETTINGS = { taskAllowErrorCbOnChordHeader: false } as const;
-
 /**
  * Converts a header to a list: the tasks of a group or chain, a single task, or the items of an array. Celery:
  * _maybe_group.
  */
 function headerTasks(header: unknown, app: CanvasApp | undefined): Signature[] {
-  const list = Array.isArray(header) ? (header as unknown[]) : null;
-  if (list === null) {
-    const signature = asSignature(header, app).clone();
-    const isComposite = signature.subtaskType === 'group' || signature.subtaskType === 'chain';
-    return isComposite ? (signature.kwargs['tasks'] as Signature[]) : [signature];
-  }
-  return list.map((task) => (task instanceof Signature ? (task as Signature).clone() : asSignature(task, app)));
+  if (Array.isArray(header))
+    return header.map((task: unknown) =>
+      task instanceof Signature ? (task as Signature).clone() : asSignature(task, app),
+    );
+  const signature = asSignature(header, app).clone();
+  return storesArguments(signature) ? [signature] : (signature.kwargs['tasks'] as Signature[]);
 }
 
 /**

@@ -20,14 +20,7 @@ export function canvasGraph(signature: AnySignature): Graph {
   const add = (given: Signature): Span =>
     nested(() => {
       const span = addParts(given);
-      for (const [option, label] of [
-        ['link', 'link'],
-        ['link_error', 'error'],
-      ] as const) {
-        for (const link of listOf(given.options[option])) {
-          join(span.last, add(asSignature(link, given.app)).first, label);
-        }
-      }
+      for (const [label, link] of linksOf(given)) join(span.last, add(link).first, label);
       return span;
     });
   const addParts = (given: Signature): Span => {
@@ -77,14 +70,14 @@ export function canvasTree(signature: AnySignature, prefix = ''): TreeNode {
       children = tasks.map((task) => canvasTree(task));
       if (body !== null) children.push(canvasTree(body, 'body: '));
     }
-    for (const [option, name] of [
-      ['link', 'link: '],
-      ['link_error', 'error: '],
-    ] as const) {
-      for (const link of listOf(given.options[option])) {
-        children.push(canvasTree(asSignature(link, given.app), name));
-      }
-    }
+    for (const [name, link] of linksOf(given)) children.push(canvasTree(link, `${name}: `));
     return { label: `${prefix}${label}`, children };
   });
+}
+
+/** Returns the callbacks and then the errbacks of a signature, each with its label. */
+function linksOf({ options, app }: Signature): [label: string, link: Signature][] {
+  return Object.entries({ link: options['link'], error: options['link_error'] }).flatMap(([label, links]) =>
+    listOf(links).map((link): [string, Signature] => [label, asSignature(link, app)]),
+  );
 }

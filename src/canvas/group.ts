@@ -24,9 +24,7 @@ import { textOrNull } from '../util/values/text-or-null.ts';
 import { append } from '../util/values/append.ts';
 import { listOf } from '../util/values/objects.ts';
 import { findCurrentTask } from '../tasks/context/context.ts';
-
-type Args = readonly unknown[];
-type Kwargs = Readonly<Record<string, unknown>>;
+import type { Args, Kwargs } from '../tasks/arguments/binding.ts';
 
 /**
  * Number of tasks published concurrently. Larger chunks are slower, because V8's garbage collector has to copy the

@@ -13,9 +13,7 @@ import type { CanvasApp } from './canvas-app.ts';
 import { Group } from './group.ts';
 import { Signature, type AnySignature } from './signature.ts';
 import { snapshot } from '../protocol/snapshot.ts';
-
-type Args = readonly unknown[];
-type Kwargs = Readonly<Record<string, unknown>>;
+import type { Args, Kwargs } from '../tasks/arguments/binding.ts';
 
 const TASKS = { xmap: 'celery.map', xstarmap: 'celery.starmap' } as const;
 

@@ -3,7 +3,13 @@
  * the wrong type. Counterparts: signature, maybe_signature and the methods from_dict of celery/canvas.py, 5.7.0.
  */
 import { InvalidSignatureError } from '../errors.ts';
-import { IS_SIGNATURE, nameOf, readSignatureParts, type SignatureParts } from '../protocol/signature.ts';
+import {
+  invalidField,
+  isBrandedSignature,
+  nameOf,
+  readSignatureParts,
+  type SignatureParts,
+} from '../protocol/signature.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import type { WireOptions } from '../tasks/options/send-options.ts';
 import type { CanvasApp } from './canvas-app.ts';
@@ -21,8 +27,8 @@ const KINDS: Readonly<Record<string, Read>> = {
   chain: (parts, options, app) => new Chain(readTasks(parts, app), options, app),
   group: (parts, options, app) => new Group(readTasks(parts, app), options, app),
   chord: readChord,
-  xmap: (parts, options, app) => readMap('xmap', parts, options, app),
-  xstarmap: (parts, options, app) => readMap('xstarmap', parts, options, app),
+  xmap: (parts, options, app) => new ItemMap('xmap', readTask(parts, app), readItems(parts), options, app),
+  xstarmap: (parts, options, app) => new ItemMap('xstarmap', readTask(parts, app), readItems(parts), options, app),
   chunks: (parts, options, app) =>
     new Chunks(readTask(parts, app), readItems(parts), parts.kwargs['n'] as number, options, app),
 };
@@ -32,7 +38,7 @@ export function readSignature(data: unknown, given?: CanvasApp, where?: string):
   rejectCommonMistakes(data, where);
   // If node_modules has two copies of celeriac, a signature made by the other copy fails `instanceof Signature` and
   // ends up here to be parsed like JSON. Keep the app that it was bound to.
-  const app = given ?? (isSignatureOfAnyCopy(data) ? data.app : undefined);
+  const app = given ?? (isBrandedSignature(data) ? (data as Pick<Signature, 'app' | 'toJSON'>).app : undefined);
   return nested(() => {
     const parts = readSignatureParts(data, where);
     const { subtaskType, task, args, kwargs, immutable, extra } = parts;
@@ -51,13 +57,9 @@ export function readSignature(data: unknown, given?: CanvasApp, where?: string):
   });
 }
 
-function isSignatureOfAnyCopy(data: unknown): data is Pick<Signature, 'app'> {
-  return typeof data === 'object' && data !== null && IS_SIGNATURE in data;
-}
-
 function readTasks(parts: SignatureParts, app: CanvasApp | undefined): Signature[] {
   const { tasks = null } = parts.kwargs;
-  if (!Array.isArray(tasks)) throw invalidField(parts, 'tasks', 'an array of signatures', tasks);
+  if (!Array.isArray(tasks)) throw invalidField(parts.task, 'tasks', 'an array of signatures', tasks);
   return tasks.map((task: unknown, index) => toSignature(task, app, `task ${index} of ${String(parts.subtaskType)}`));
 }
 
@@ -75,17 +77,8 @@ function readChord(parts: SignatureParts, options: WireOptions, app: CanvasApp |
 
 function readHeader(parts: SignatureParts, header: unknown, app: CanvasApp | undefined): Signature | Signature[] {
   if (header instanceof Signature || isPlainObject(header)) return toSignature(header, app, 'header of chord');
-  if (!Array.isArray(header)) throw invalidField(parts, 'header', 'a group or an array of signatures', header);
+  if (!Array.isArray(header)) throw invalidField(parts.task, 'header', 'a group or an array of signatures', header);
   return header.map((task: unknown, index) => toSignature(task, app, `header task ${index} of chord`));
-}
-
-function readMap(
-  kind: 'xmap' | 'xstarmap',
-  parts: SignatureParts,
-  options: WireOptions,
-  app: CanvasApp | undefined,
-): Signature {
-  return new ItemMap(kind, readTask(parts, app), readItems(parts), options, app);
 }
 
 function readTask(parts: SignatureParts, app: CanvasApp | undefined): Signature {
@@ -95,13 +88,9 @@ function readTask(parts: SignatureParts, app: CanvasApp | undefined): Signature 
 function readItems(parts: SignatureParts): readonly unknown[] {
   const { it } = parts.kwargs;
   if (Array.isArray(it)) return it as unknown[];
-  throw invalidField(parts, 'it', 'an array', it);
+  throw invalidField(parts.task, 'it', 'an array', it);
 }
 
 function toSignature(value: unknown, app: CanvasApp | undefined, where: string): Signature {
   return value instanceof Signature ? value : readSignature(value, app, where);
-}
-
-function invalidField({ task }: SignatureParts, name: string, expected: string, value: unknown): InvalidSignatureError {
-  return new InvalidSignatureError(`signature of "${task}": ${name} must be ${expected}, found ${nameOf(value)}`);
 }

@@ -19,18 +19,9 @@ export function bugReport(app: CoreApp): string {
   return asText(bugReportFacts(app));
 }
 
-interface Facts {
-  readonly software: Readonly<Record<string, string>>;
-  readonly platform: Readonly<Record<string, string>>;
-  readonly app: string;
-  readonly transport: string;
-  readonly results: string;
-  readonly tasks: readonly string[];
-  readonly settings: Readonly<Record<string, unknown>>;
-  readonly warnings: readonly string[];
-}
+type Facts = ReturnType<typeof bugReportFacts>;
 
-export function bugReportFacts(app: CoreApp): Facts {
+export function bugReportFacts(app: CoreApp) {
   const { config } = app;
   return {
     software: {

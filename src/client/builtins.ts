@@ -35,7 +35,7 @@ export function registerBuiltins(app: BuiltinsApp, features: readonly Feature[])
   const define = (name: string, params: readonly string[], handler: Handler, options?: object): void =>
     registry.register(defineTask(name, { params, ...options }, handler, registry.optionTable));
   const defineBound = (name: string, params: readonly string[], handler: Handler, options?: object): void =>
-    registry.register(defineTask(name, { params, bind: true, ...options }, handler, registry.optionTable));
+    define(name, params, handler, { bind: true, ...options });
 
   define('celery.accumulate', ['*args', '**kwargs'], (args: Parameters, kwargs: { index?: number | null }) => {
     const { index } = kwargs;

@@ -44,6 +44,8 @@ export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports
     resultPorts,
   );
   const retryOptions = { countdown: interval, ...(maxRetries === null ? {} : { maxRetries }) };
+  const fail = (error: ChordError): Promise<void> =>
+    failChord(callback, error, { ...ports, countFailed: countFailed(ports) });
   const taskIds = header.taskIds();
   let metas: (TaskMeta | Error)[];
   try {
@@ -58,7 +60,7 @@ export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports
     const taskId = taskIds[metas.indexOf(unreadable)];
     const error = new ChordError(`Join error: the result of task ${taskId} cannot be read: ${unreadable.message}`);
     ports.logger.error(`Chord '${groupId}' raised: ${error.repr}`);
-    return failChord(callback, error, countFailed(ports), ports);
+    return fail(error);
   }
   let values: unknown;
   try {
@@ -71,23 +73,13 @@ export async function unlockChord(task: TaskContext, chord: ChordToUnlock, ports
     const isOutage = culprit === null && (error instanceof TimeoutError || error instanceof BackendError);
     if (isOutage) throw task.retry({ exc: error, ...retryOptions });
     const text = exceptionRepr(cause);
-    return failChord(
-      callback,
-      new ChordError(culprit === null ? text : `Dependency ${culprit} raised ${text}`, cause),
-      countFailed(ports),
-      ports,
-    );
+    return fail(new ChordError(culprit === null ? text : `Dependency ${culprit} raised ${text}`, cause));
   }
   try {
     await asSignature(forwarded(callback), app).dispatch([values], {}, {});
   } catch (error) {
     const cause = toWireException(error);
-    await failChord(
-      callback,
-      new ChordError(`Callback error: ${exceptionRepr(cause)}`, cause),
-      countFailed(ports),
-      ports,
-    );
+    await fail(new ChordError(`Callback error: ${exceptionRepr(cause)}`, cause));
   }
 }
 

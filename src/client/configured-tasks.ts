@@ -22,18 +22,15 @@ export class ConfiguredTasks {
 
   /** Returns the default send options from a task's options and annotations. */
   sendOptionsOf(definition: TaskDefinition): SendOptions {
-    let found = this.#sendOptions.get(definition);
-    if (found === undefined) {
+    return this.#sendOptions.getOrInsertComputed(definition, () => {
       const { options } = this.annotate(definition);
       const { taskIgnoreResult } = this.#config();
       const own = Object.fromEntries(TASK_SEND_OPTIONS.map((name) => [name, options[name]]));
       // This app defines the task, so always put an explicit `ignoreResult` in its messages, falling back to the
       // `task_ignore_result` setting. Messages for tasks that the app does not define may omit it, and the worker's own
       // settings then apply.
-      found = definedOnly({ ...own, ignoreResult: options.ignoreResult ?? taskIgnoreResult });
-      this.#sendOptions.set(definition, found);
-    }
-    return found;
+      return definedOnly({ ...own, ignoreResult: options.ignoreResult ?? taskIgnoreResult });
+    });
   }
 
   /** Clears the caches. Called when the settings change. */

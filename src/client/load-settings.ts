@@ -19,7 +19,8 @@ import { yaml } from '../util/packages.cjs';
 import { rejectUtf16 } from '../util/system/file-errors.ts';
 import { recordFile } from '../util/system/loaded-files.ts';
 import { adviceOn, prepareRequire, TYPESCRIPT_ADVICE } from '../util/system/typescript.ts';
-import { isObjectNotArray } from '../util/values/objects.ts';
+import { isObjectNotArray, propertyOf } from '../util/values/objects.ts';
+import { tryOr } from '../util/values/try-or.ts';
 
 /** Options of `app.configFromObject()`. */
 export interface LoadOptions {
@@ -62,7 +63,7 @@ export function loadSettings(source: unknown, options: LoadOptions = {}): Readon
   }
   const settings = Object.entries(found);
   const read = Object.fromEntries(namespace === '' ? settings.filter(isSetting) : inNamespace(settings, namespace));
-  if (Object.keys(read).length === 0 && [found, property(found, 'default')].some(hidesSettings))
+  if (Object.keys(read).length === 0 && [found, propertyOf(found, 'default')].some(hidesSettings))
     throw new ConfigError(
       `the settings${isPath ? ` in ${String(source)}` : ''} must be a plain object, not a function, promise, Map or list`,
     );
@@ -129,13 +130,9 @@ function load(spec: string, cwd: string, warnings: string[]): unknown {
       `there is no settings module "${spec}" in ${cwd} (a path, also without its extension, or a package)${advice}`,
     );
   }
-  const found = attribute.split('.').reduce<unknown>(property, read(file, warnings));
+  const found = attribute.split('.').reduce<unknown>(propertyOf, read(file, warnings));
   if (found === undefined) throw new ConfigError(`the settings module ${file} has no export "${attribute}"`);
   return found;
-}
-
-function property(value: unknown, name: string): unknown {
-  return typeof value === 'object' && value !== null ? Reflect.get(value, name) : undefined;
 }
 
 function locate(spec: string, cwd: string): string | null {
@@ -154,12 +151,8 @@ function locate(spec: string, cwd: string): string | null {
   const found = paths.find((candidate) => statSync(candidate, { throwIfNoEntry: false })?.isFile());
   if (found !== undefined) return found;
   if (isAbsolute(spec) || /^(?:\.{1,2}(?:[/\\]|$)|file:)/u.test(spec)) return null;
-  try {
-    const resolved = requireFrom(cwd).resolve(spec);
-    return isAbsolute(resolved) ? resolved : null;
-  } catch {
-    return null;
-  }
+  const resolved = tryOr(() => requireFrom(cwd).resolve(spec), '');
+  return isAbsolute(resolved) ? resolved : null;
 }
 
 function requireFrom(directory: string): NodeJS.Require {
@@ -229,7 +222,7 @@ function requireModule(file: string): unknown {
 }
 
 function describeLoadError(file: string, cause: unknown): string {
-  if (property(cause, 'code') === 'ERR_REQUIRE_ASYNC_MODULE') {
+  if (propertyOf(cause, 'code') === 'ERR_REQUIRE_ASYNC_MODULE') {
     return 'it (or what it imports) has a top-level await, but settings are loaded synchronously';
   }
   return cause instanceof Error ? `${cause.name}: ${cause.message}${adviceOn(cause, file)}` : String(cause);
@@ -237,7 +230,7 @@ function describeLoadError(file: string, cause: unknown): string {
 
 /** Merges a module's named exports with the properties of its default export. */
 function flatten(module: unknown): unknown {
-  const inner = property(module, 'default');
+  const inner = propertyOf(module, 'default');
   if (!isObjectNotArray(inner)) return module;
   return { ...inner, ...(module as object) };
 }

@@ -16,6 +16,7 @@ import { isObjectNotArray } from '../util/values/objects.ts';
 import { plainForm } from '../protocol/serializers/verbatim.ts';
 import { refusePromise } from '../util/async/refuse-promise.ts';
 import { asText } from '../protocol/values/as-text.ts';
+import { tryOr } from '../util/values/try-or.ts';
 
 interface Call {
   readonly args?: readonly unknown[];
@@ -198,10 +199,6 @@ function readRoute(value: unknown, where: string): Route {
 
 function formatValue(value: unknown): string {
   if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`;
-  try {
-    const text = JSON.stringify(value) as string | undefined;
-    return text === undefined ? 'undefined' : text.slice(0, 80);
-  } catch {
-    return 'something that cannot be printed';
-  }
+  const text = tryOr(() => JSON.stringify(value) as string | undefined, 'something that cannot be printed');
+  return text?.slice(0, 80) ?? 'undefined';
 }

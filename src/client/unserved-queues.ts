@@ -46,7 +46,7 @@ export class UnservedQueues {
   readonly #broker: () => Connection;
   readonly #sent = new WeakMap<object, Sent>();
   /** The `active_queues` request in flight, shared by concurrent callers. */
-  #pendingQuery: Promise<ReadonlySet<string> | null> | undefined;
+  readonly #query = new SingleFlight<ReadonlySet<string> | null>();
   /**
    * The queues to which this worker has sent follow-up tasks (such as the next task of a chain), so that each is
    * checked for a consumer only once. Undefined outside a worker.
@@ -98,7 +98,7 @@ export class UnservedQueues {
     const closings = this.#closings;
     const isWanted = (): boolean => isWaiting() && closings === this.#closings;
     if (!(await this.#hasMessages(queue)) || !isWanted()) return;
-    const served = await (this.#pendingQuery ??= this.#queryConsumedQueues());
+    const served = await this.#consumedQueues();
     if (served?.has(queue) === true || !isWanted() || !(await this.#hasMessages(queue))) return;
     if (this.#nextCheckAt.get(queue) === Infinity) return;
     this.#nextCheckAt.set(queue, Infinity);
@@ -117,7 +117,7 @@ export class UnservedQueues {
     if (sent === undefined) return undefined;
     const queue = this.#destinationOf(sent).queue?.name;
     if (queue === undefined) return undefined;
-    const served = await (this.#pendingQuery ??= this.#queryConsumedQueues());
+    const served = await this.#consumedQueues();
     if (served?.has(queue) === true) return undefined;
     // No worker that replied consumes the queue. If the queue is empty nevertheless, a worker has taken the task and is
     // just too busy to reply (as with Python's solo pool), so give no hint.
@@ -168,7 +168,7 @@ export class UnservedQueues {
     if (!(await isWaiting()) || this.#watch === undefined) return;
     // `served` is null if no worker replied, not even this one. Remote control must then be disabled, so the consumers
     // are unknown and no warning is logged.
-    const served = await (this.#pendingQuery ??= this.#queryConsumedQueues());
+    const served = await this.#consumedQueues();
     if (served === null || served.has(queue) || !(await isWaiting())) return;
     logger.warn(
       `Task ${task} was sent to queue "${queue}", which no responding worker consumes. Start a worker with -Q ${queue}. ` +
@@ -186,15 +186,13 @@ export class UnservedQueues {
     return destinationOf(this.#app.queues, this.#app.sender.routed(task, definedOnly(route) as SendOptions));
   }
 
-  async #queryConsumedQueues(): Promise<ReadonlySet<string> | null> {
-    try {
+  #consumedQueues(): Promise<ReadonlySet<string> | null> {
+    return this.#query.run('active_queues', async () => {
       const options = { reply: true, timeout: REPLY_TIMEOUT_SECONDS };
       const replies = await this.#app.control.broadcast('active_queues', {}, options);
       const queues = replies.flatMap((reply) => Object.values(reply).flat()) as QueueInfo[];
       return replies.length === 0 ? null : new Set(queues.map(({ name }) => name));
-    } finally {
-      this.#pendingQuery = undefined;
-    }
+    });
   }
 }
 

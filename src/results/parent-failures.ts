@@ -24,7 +24,7 @@ export async function unlessParentFails<Value>(
   { backend, signal, own, errorOf }: ParentWatchOptions<Value>,
 ): Promise<Value> {
   const controller = new AbortController();
-  const parents = new ParentWatcher(result, backend, controller.signal);
+  const parents = readParents(result, backend);
   const failWith = (meta: TaskMeta): never => {
     seenReady.add(result);
     throw errorOf(meta);
@@ -33,65 +33,52 @@ export async function unlessParentFails<Value>(
     async (error: unknown) => {
       // The wait for this result failed. If an earlier task of its chain or chord had already failed, throw that task's
       // error instead, because it is the root cause.
-      const failed = await parents.alreadyFailed;
+      const { failed } = await parents;
       if (failed === undefined) throw error;
       return failWith(failed);
     },
   );
   try {
-    return await Promise.race([ownResult, parents.failed().then(failWith)]);
+    return await Promise.race([ownResult, firstFailure(parents, backend, controller.signal).then(failWith)]);
   } finally {
     controller.abort();
   }
 }
 
-class ParentWatcher {
-  /** The earliest parent that had already failed when the wait began, if any. */
-  readonly alreadyFailed: Promise<TaskMeta | undefined>;
-  readonly #backend: Backend;
-  readonly #signal: AbortSignal;
-  /** Ids of the parents that have not finished. */
-  #pendingIds: string[] = [];
+/** The parents when the wait begins: the earliest that has already failed, and the ids of the unfinished ones. */
+interface Parents {
+  readonly failed?: TaskMeta | undefined;
+  readonly pendingIds: readonly string[];
+}
 
-  constructor(result: ResultBase, backend: Backend, signal: AbortSignal) {
-    this.#backend = backend;
-    this.#signal = signal;
-    this.alreadyFailed = this.#fetchStates(ancestorIds(result));
+async function readParents(result: ResultBase, backend: Backend): Promise<Parents> {
+  const [, ...before] = lineageOf(result);
+  const ids = before.reverse().flatMap((each) => each.taskIds());
+  try {
+    const metas = await backend.fetchMany(ids);
+    const failed = metas.find((meta): meta is TaskMeta => PROPAGATE_STATES.has(statusOf(meta)));
+    return { failed, pendingIds: ids.filter((_, index) => !READY_STATES.has(statusOf(metas[index]))) };
+  } catch {
+    // The parents' states could not be read, so carry on as if none had failed. The error is not lost: the caller
+    // also waits for its own result on the same backend, and that wait reports it.
+    return { pendingIds: [] };
   }
+}
 
-  /** Resolves when a parent fails. Stays pending if none does. */
-  async failed(): Promise<TaskMeta> {
-    const failed = await this.alreadyFailed;
-    if (failed !== undefined) return failed;
-    return new Promise((resolve) => {
-      if (this.#signal.aborted || this.#pendingIds.length === 0) return;
-      const stop = this.#backend.watch(this.#pendingIds, (meta) => {
-        if (PROPAGATE_STATES.has(meta.status)) resolve(meta);
-      });
-      this.#signal.addEventListener('abort', stop, { once: true });
+/** Resolves when a parent fails. Stays pending if none does. */
+async function firstFailure(parents: Promise<Parents>, backend: Backend, signal: AbortSignal): Promise<TaskMeta> {
+  const { failed, pendingIds } = await parents;
+  if (failed !== undefined) return failed;
+  return new Promise((resolve) => {
+    if (signal.aborted || pendingIds.length === 0) return;
+    const stop = backend.watch(pendingIds, (meta) => {
+      if (PROPAGATE_STATES.has(meta.status)) resolve(meta);
     });
-  }
-
-  async #fetchStates(ids: readonly string[]): Promise<TaskMeta | undefined> {
-    let metas: (TaskMeta | Error)[];
-    try {
-      metas = await this.#backend.fetchMany(ids);
-    } catch {
-      // The parents' states could not be read, so carry on as if none had failed. The error is not lost: the caller
-      // also waits for its own result on the same backend, and that wait reports it.
-      return undefined;
-    }
-    this.#pendingIds = ids.filter((_, index) => !READY_STATES.has(statusOf(metas[index])));
-    return metas.find((meta): meta is TaskMeta => PROPAGATE_STATES.has(statusOf(meta)));
-  }
+    signal.addEventListener('abort', stop, { once: true });
+  });
 }
 
 /** Treats an unreadable result as PENDING, because the task may still finish. */
 function statusOf(meta: TaskMeta | Error | undefined): string {
   return meta === undefined || meta instanceof Error ? PENDING : meta.status;
-}
-
-function ancestorIds(result: ResultBase): string[] {
-  const [, ...before] = lineageOf(result);
-  return before.reverse().flatMap((each) => each.taskIds());
 }

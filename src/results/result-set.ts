@@ -52,11 +52,9 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
   async join(options: GetOptions = {}): Promise<Results> {
     checkGetOptions(options);
     if (isUnbounded(options)) this.refuseEndlessWait();
-    const { signal, ...rest } = options;
-    const waits = new Waits(signal);
-    const wait = (result: ResultBase): Promise<unknown> => waits.add((until) => result.get({ ...rest, signal: until }));
+    const waits = new Waits(options);
     try {
-      return (await Promise.all(this.results.map(wait))) as unknown as Results;
+      return (await Promise.all(this.results.map((result) => waits.add(result)))) as unknown as Results;
     } finally {
       // `Promise.all` rejects at the first failure but leaves the other `get()` calls waiting, so abort them.
       waits.abort();
@@ -67,12 +65,11 @@ export class ResultSet<Results extends readonly unknown[] = readonly unknown[]> 
   async *iterate(options: GetOptions = {}): AsyncGenerator<[ResultBase, unknown], void> {
     checkGetOptions(options, 'iterate');
     if (isUnbounded(options)) this.refuseEndlessWait();
-    const { signal, ...rest } = options;
-    const waits = new Waits(signal);
+    const waits = new Waits(options);
     const finished: { readonly result: ResultBase; readonly value: Promise<unknown> }[] = [];
     let wake: () => void = () => undefined;
     for (const result of this.results) {
-      const value = waits.add((until) => result.get({ ...rest, signal: until }));
+      const value = waits.add(result);
       const onSettled = (): void => {
         finished.push({ result, value });
         wake();
@@ -171,20 +168,22 @@ function flattened(results: readonly ResultBase[]): ResultBase[] {
 class Waits {
   readonly #pending = new Set<AbortController>();
   readonly #signal: AbortSignal | undefined;
+  readonly #options: GetOptions;
   readonly #onAbort = (): void => this.abort(this.#signal?.reason);
 
-  /** @param signal - aborts all waits when it is aborted. */
-  constructor(signal: AbortSignal | undefined) {
+  /** `signal` aborts all waits when it is aborted. */
+  constructor({ signal, ...options }: GetOptions) {
+    this.#options = options;
     this.#signal = signal;
     signal?.addEventListener('abort', this.#onAbort, { once: true });
   }
 
-  async add<Value>(wait: (signal: AbortSignal) => Promise<Value>): Promise<Value> {
+  async add(result: ResultBase): Promise<unknown> {
     const controller = new AbortController();
     if (this.#signal?.aborted === true) controller.abort(this.#signal.reason);
     this.#pending.add(controller);
     try {
-      return await wait(controller.signal);
+      return await result.get({ ...this.#options, signal: controller.signal });
     } finally {
       this.#pending.delete(controller);
     }

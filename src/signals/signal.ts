@@ -10,6 +10,7 @@
  */
 import { inspect } from 'node:util';
 import { globalSingleton } from '../util/values/global-singleton.ts';
+import { isThenable } from '../util/values/objects.ts';
 
 /** Fields common to all signal payloads. */
 export interface SignalPayload {
@@ -150,10 +151,6 @@ export class Signal<Payload extends SignalPayload> {
 
 function senderName(sender: ConnectOptions['sender']): string | null {
   return sender === undefined ? null : typeof sender === 'string' ? sender : sender.name;
-}
-
-function isThenable(value: unknown): value is PromiseLike<unknown> {
-  return typeof (value as { then?: unknown } | null | undefined)?.then === 'function';
 }
 
 /** Formats a thrown value for the log. Handles values that throw when they are inspected. */

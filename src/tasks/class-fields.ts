@@ -4,6 +4,7 @@ import { ConfigError } from '../errors.ts';
 import { isPlainObject } from '../util/values/objects.ts';
 import type { TaskDefinition } from './task.ts';
 import { resolveTaskOptions } from './options/table.ts';
+import { tryOr } from '../util/values/try-or.ts';
 
 /** @throws ConfigError if a field, static or not, has an option's name and a valid value that the task lacks. */
 export function checkClassFields(definition: TaskDefinition): void {
@@ -33,10 +34,5 @@ function isValidOption({ name, optionTable }: TaskDefinition, option: string, va
   // A Set or an empty array passes as an option with no entries, but is the class's own state.
   if (typeof value === 'object' && value !== null && !isPlainObject(value) && Object.keys(value).length === 0)
     return false;
-  try {
-    resolveTaskOptions(name, { [option]: value }, optionTable);
-    return true;
-  } catch {
-    return false;
-  }
+  return tryOr(() => resolveTaskOptions(name, { [option]: value }, optionTable), null) !== null;
 }

@@ -12,6 +12,7 @@ import { ConfigError } from '../errors.ts';
 import { recordFile, recordFolder } from '../util/system/loaded-files.ts';
 import { addAppModule, importTarget } from '../util/system/shared-packages.ts';
 import { adviceOn, canImport, prepareImport } from '../util/system/typescript.ts';
+import { propertyOf } from '../util/values/objects.ts';
 
 /** Identifies app objects, including those created by another copy of celeriac. */
 export const appMark: unique symbol = Symbol.for('celeriac.app');
@@ -42,7 +43,7 @@ export async function findApp(cwd: string): Promise<string | undefined> {
   let named: unknown;
   try {
     // Strip the byte order mark that some Windows editors add, as Node.js and npm do.
-    named = property(property(JSON.parse(text.replace(/^\uFEFF/u, '')), 'celeriac'), 'app');
+    named = propertyOf(propertyOf(JSON.parse(text.replace(/^\uFEFF/u, '')), 'celeriac'), 'app');
   } catch (cause) {
     rejectUtf16(manifest);
     throw new ConfigError(`${manifest} is not valid JSON: ${String(cause)}`, { cause });
@@ -75,13 +76,13 @@ export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
   const file = await locate(module, cwd);
   const exports = await importFile(file);
   if (attribute !== null) {
-    const found = attribute.split('.').reduce<unknown>(property, exports);
+    const found = attribute.split('.').reduce<unknown>(propertyOf, exports);
     if (isApp(found)) return { app: found, file };
     throw new ConfigError(
       `-A ${spec}: the export "${attribute}" of ${file} is not a Celeriac app (${describeExports(exports)})`,
     );
   }
-  const candidates = [exports['app'], exports['default'], exports['celery'], property(exports['default'], 'app')];
+  const candidates = [exports['app'], exports['default'], exports['celery'], propertyOf(exports['default'], 'app')];
   const named = candidates.find(isApp);
   if (named !== undefined) return { app: named, file };
   // None of the usual export names is an app. As in Celery, accept one under any other name, but only if there is
@@ -98,7 +99,7 @@ export async function loadApp(spec: string, cwd: string): Promise<LoadedApp> {
   // of that module.
   const owners = new Set(
     Object.values(exports)
-      .map((value) => property(value, 'app'))
+      .map((value) => propertyOf(value, 'app'))
       .filter(isApp),
   );
   const [owner] = owners;
@@ -154,10 +155,6 @@ export async function modulesIn(folder: string): Promise<string[]> {
     return isModule ? [join(folder, name)] : [];
   });
   return (await Promise.all(found)).flat();
-}
-
-function property(value: unknown, name: string): unknown {
-  return typeof value === 'object' && value !== null ? Reflect.get(value, name) : undefined;
 }
 
 function describeExports(exports: Record<string, unknown>): string {
@@ -239,16 +236,16 @@ async function resolveWith(name: string, cwd: string): Promise<string | null> {
     const found = require.resolve(name);
     return isAbsolute(found) ? found : null;
   } catch (error) {
-    if (property(error, 'code') !== 'ERR_PACKAGE_PATH_NOT_EXPORTED') return null;
+    if (propertyOf(error, 'code') !== 'ERR_PACKAGE_PATH_NOT_EXPORTED') return null;
   }
   const [, packageName = name, subPath = ''] = /^((?:@[^/]+\/)?[^/]+)(\/.+)?$/su.exec(name) ?? [];
   for (const directory of require.resolve.paths(packageName) ?? []) {
     const packageDir = join(directory, packageName);
     const text = await readFile(join(packageDir, 'package.json'), 'utf8').catch(() => null);
     if (text === null) continue;
-    const exports = property(JSON.parse(text), 'exports');
+    const exports = propertyOf(JSON.parse(text), 'exports');
     const target = importTarget(
-      subPath === '' ? (property(exports, '.') ?? exports) : property(exports, `.${subPath}`),
+      subPath === '' ? (propertyOf(exports, '.') ?? exports) : propertyOf(exports, `.${subPath}`),
     );
     return target === null ? null : join(packageDir, target);
   }
@@ -305,7 +302,7 @@ export const CIRCLE_ADVICE =
 function flatten(namespace: Record<string, unknown>): Record<string, unknown> {
   const inner = namespace['default'];
   if (typeof inner !== 'object' || inner === null || isApp(inner)) return { ...namespace };
-  const isTranspiled = property(inner, '__esModule') === true;
+  const isTranspiled = propertyOf(inner, '__esModule') === true;
   const isCommonJs = 'module.exports' in namespace || isTranspiled;
   if (!isCommonJs && !looksLikeModule(inner)) return { ...namespace };
   const { __esModule: _flag, ...exports } = inner as Record<string, unknown>;

@@ -38,11 +38,6 @@ export class TaskRegistry implements Iterable<TaskDefinition> {
     else this.#duplicates.add(name);
   }
 
-  unregister(name: string): boolean {
-    this.#duplicates.delete(name);
-    return this.#definitions.delete(name);
-  }
-
   /**
    * Returns the tasks for a worker that starts. Later definitions count as hot reloads, which may start the next worker.
    * @throws ConfigError if a name is used twice, because the calls of one task would run the other's handler.

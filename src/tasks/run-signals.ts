@@ -7,7 +7,7 @@
  * Differs from Celery: task_postrun is also emitted after the hard time limit, which kills a Python process before
  * it can do so.
  */
-import { signals } from '../signals/signals.ts';
+import { signals, type RunPayload } from '../signals/signals.ts';
 import { runAsCurrent, type TaskContext } from './context/context.ts';
 import { tracebackOf } from './outcome/failure.ts';
 import { isRetry } from './outcome/predicates.ts';
@@ -61,15 +61,7 @@ export function emitPostrun(context: TaskContext, state: string, retval: unknown
   return taskPostrun.send({ ...runOf(context), retval, state }, context.logger);
 }
 
-interface Run {
-  readonly sender: string;
-  readonly taskId: string;
-  readonly task: TaskContext;
-  readonly args: readonly unknown[];
-  readonly kwargs: Readonly<Record<string, unknown>>;
-}
-
-function runOf(task: TaskContext): Run {
+function runOf(task: TaskContext): RunPayload {
   const { id, args, kwargs } = task.request;
   return { sender: task.name, taskId: id, task, args, kwargs };
 }

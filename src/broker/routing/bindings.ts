@@ -12,6 +12,7 @@ import type { BrokerKeys } from '../base/keys.ts';
 import { queueBindings, type QueueDeclaration } from './queue.ts';
 import * as reply from '../../redis/scripting/reply.ts';
 import { defineScript } from '../../redis/scripting/script.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 
 interface BindingMember {
   readonly exchange: string;
@@ -105,22 +106,12 @@ const compiled = new Map<string, RegExp | null>();
 const MAX_COMPILED = 1000;
 
 function matchesPattern(pattern: string, routingKey: string): boolean {
-  let expression = compiled.get(pattern);
-  if (expression === undefined) {
+  const expression = compiled.getOrInsertComputed(pattern, () => {
     if (compiled.size >= MAX_COMPILED) compiled.clear();
-    expression = compile(pattern);
-    compiled.set(pattern, expression);
-  }
-  return expression?.test(routingKey) ?? false;
-}
-
-function compile(pattern: string): RegExp | null {
-  try {
-    return new RegExp(pattern);
-  } catch {
     // Another client may have stored a pattern that is not a valid JavaScript regular expression. It matches nothing.
-    return null;
-  }
+    return tryOr(() => new RegExp(pattern), null);
+  });
+  return expression?.test(routingKey) ?? false;
 }
 
 export class Bindings {

@@ -45,7 +45,7 @@ export class Queues {
     this.#configured = declared.length > 0 ? declared : [{ name, ...this.defaults }];
     for (const queue of this.#configured) {
       if (this.#byName.has(queue.name)) throw new ConfigError(`task_queues: queue "${queue.name}" is declared twice`);
-      this.#add(queue);
+      this.declare(queue);
     }
   }
 
@@ -85,7 +85,7 @@ export class Queues {
     const known = this.#known(name);
     if (known !== undefined || !this.#config.taskCreateMissingQueues) return known;
     const made = this.#missing(name);
-    this.#add(made);
+    this.declare(made);
     return made;
   }
 
@@ -106,7 +106,7 @@ export class Queues {
     );
     if (this.#config.workerDirect) {
       const direct = workerDirectQueue(nodename);
-      this.#add(direct);
+      this.declare(direct);
       selected.add(direct);
     }
     if (selected.size > 0) return [...selected];
@@ -117,21 +117,6 @@ export class Queues {
 
   /** Registers a queue. @throws ConfigError if a known queue declares the same exchange with a different type. */
   declare(queue: QueueDeclaration): void {
-    this.#add(queue);
-  }
-
-  #known(name: string): QueueDeclaration | undefined {
-    return this.#byName.get(name) ?? this.#configured.find((queue) => queue.alias === name);
-  }
-
-  /** Builds the declaration of a queue that is not in `task_queues`. Counterpart: Celery's Queues.new_missing. */
-  #missing(name: string): QueueDeclaration {
-    const type = this.#config.taskCreateMissingQueueExchangeType || 'direct';
-    const exchangeType = readExchangeType(type, 'task_create_missing_queue_exchange_type');
-    return { name, exchange: name, exchangeType, routingKey: name };
-  }
-
-  #add(queue: QueueDeclaration): void {
     if (this.#keys.isReserved(queue.name)) {
       throw new ConfigError(`no queue can be called "${queue.name}": that Redis key is reserved by the broker`);
     }
@@ -147,6 +132,17 @@ export class Queues {
       this.#exchangeTypes.set(exchange, exchangeType);
     }
     this.#byName.set(queue.name, queue);
+  }
+
+  #known(name: string): QueueDeclaration | undefined {
+    return this.#byName.get(name) ?? this.#configured.find((queue) => queue.alias === name);
+  }
+
+  /** Builds the declaration of a queue that is not in `task_queues`. Counterpart: Celery's Queues.new_missing. */
+  #missing(name: string): QueueDeclaration {
+    const type = this.#config.taskCreateMissingQueueExchangeType || 'direct';
+    const exchangeType = readExchangeType(type, 'task_create_missing_queue_exchange_type');
+    return { name, exchange: name, exchangeType, routingKey: name };
   }
 }
 

@@ -86,7 +86,7 @@ export function countFailed(ports: FollowUpPorts): CountFailed {
 
 async function fail(task: HeaderTask, error: ChordError, ports: FollowUpPorts): Promise<void> {
   ports.logger.error(`Chord '${String(task.groupId)}' raised: ${error.repr}`, { task_id: task.id });
-  await failChord(task.chord, error, countFailed(ports), ports);
+  await failChord(task.chord, error, { ...ports, countFailed: countFailed(ports) });
 }
 
 /**

@@ -27,6 +27,7 @@ import { setTimeout } from '../../util/async/timers.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import { AbsentNodes } from './absent-nodes.ts';
 import { received } from '../../protocol/forwarding.ts';
+import { asError } from '../../redis/base/errors.ts';
 
 /** One worker's reply, keyed by its node name. */
 export type NodeReply = Readonly<Record<string, unknown>>;
@@ -123,26 +124,6 @@ export class Mailbox {
       await this.#publish(method, args, options, null);
       return [];
     }
-    return this.#call(method, args, options);
-  }
-
-  /**
-   * Resolves all pending calls with the replies received so far, and closes the reader. A later call reopens the
-   * mailbox.
-   */
-  async close(): Promise<void> {
-    for (const call of [...this.#calls.values()]) call.settle();
-    await this.#lastOperation;
-    this.#reader?.destroy();
-    this.#reader = undefined;
-    this.#queue = undefined;
-  }
-
-  async #call(
-    method: string,
-    args: Readonly<Record<string, unknown>>,
-    options: BroadcastOptions,
-  ): Promise<NodeReply[]> {
     const ticket = randomUUID();
     const done = Promise.withResolvers<undefined>();
     const { mailboxes, destination } = options;
@@ -184,6 +165,18 @@ export class Mailbox {
       this.#calls.delete(ticket);
       if (this.#calls.size === 0) await this.#serialize(() => this.#closeQueue());
     }
+  }
+
+  /**
+   * Resolves all pending calls with the replies received so far, and closes the reader. A later call reopens the
+   * mailbox.
+   */
+  async close(): Promise<void> {
+    for (const call of [...this.#calls.values()]) call.settle();
+    await this.#lastOperation;
+    this.#reader?.destroy();
+    this.#reader = undefined;
+    this.#queue = undefined;
   }
 
   /** Restarts the call's timeout. As in Celery, each reply gets the full timeout. */
@@ -262,7 +255,7 @@ export class Mailbox {
       envelope = decodeEnvelope(raw);
       body = await readBody(envelope, { accept: acceptSet(acceptContent), maxBytes: celeriacMaxMessageBytes });
       body = received(body);
-      if (!isReply(body)) throw new TypeError('it is not an object keyed by node name');
+      if (!isObjectNotArray(body)) throw new TypeError('it is not an object keyed by node name');
     } catch (error) {
       const reason = errorMessage(error);
       logger().warn(`A reply to remote control can't be read and is dropped: ${reason}`);
@@ -350,15 +343,7 @@ export function checkBroadcast({ destination, timeout, limit }: BroadcastOptions
     throw new TypeError(`limit must be a whole number from 1, not ${JSON.stringify(limit)}`);
 }
 
-function isReply(body: unknown): body is NodeReply {
-  return isObjectNotArray(body);
-}
-
 function textOf(envelope: Envelope): string | null {
   const isPlainJson = envelope.contentType === 'application/json' && envelope.headers['compression'] === undefined;
   return isPlainJson ? bodyBytes(envelope).toString() : null;
-}
-
-function asError(thrown: unknown): Error {
-  return thrown instanceof Error ? thrown : new Error(String(thrown));
 }

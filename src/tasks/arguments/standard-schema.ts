@@ -2,6 +2,7 @@
  * The subset of the Standard Schema interface, version 1, that tasks use. zod 3.24 and later, valibot and arktype
  * implement it. It is declared here so that the task layer does not depend on a validation library.
  */
+import { tryOr } from '../../util/values/try-or.ts';
 
 export interface StandardSchema<Input = unknown, Output = Input> {
   /** The property through which a schema library exposes its validation function and its types. */
@@ -72,15 +73,9 @@ const LENIENT = { unrepresentable: 'any', fallback: ({ base }: { base: unknown }
  * a record. Returns null if the schema gives no JSON Schema.
  */
 export function inputFields(schema: StandardSchema): readonly string[] | null {
-  let root: JsonSchema | undefined;
-  try {
-    root = schema['~standard'].jsonSchema?.input({
-      target: 'draft-2020-12',
-      libraryOptions: LENIENT,
-    } as never) as JsonSchema | undefined;
-  } catch {
-    return null; // The standard lets a converter throw.
-  }
+  const options = { target: 'draft-2020-12', libraryOptions: LENIENT } as never;
+  // The standard lets a converter throw.
+  const root = tryOr(() => schema['~standard'].jsonSchema?.input(options) as JsonSchema | undefined, undefined);
   if (root === undefined) return null;
   const fields = new Set<string>();
   // The loop also visits the parts that it adds to the set.

@@ -6,7 +6,7 @@
 import { CircuitOpenError } from '../../errors.ts';
 import { unsuppressed } from '../../util/values/inner-errors.ts';
 import { isOneOf, type ErrorKind } from '../outcome/failure.ts';
-import { isIgnore, isPause, isReject, isRetry } from '../outcome/predicates.ts';
+import { isTaskPredicate } from '../outcome/predicates.ts';
 import { findCurrentTask } from './context.ts';
 import { cutReason, never, untilCut } from './cut.ts';
 
@@ -64,11 +64,7 @@ export function breakerPolicy(name: string, options: CircuitBreakerOptions): Cir
     const counts = (error: unknown): boolean =>
       // A task throws Retry, Ignore, Reject or Pause to tell the worker what to do next. They do not show that the
       // protected service is failing, so they do not count toward opening the breaker.
-      !isRetry(error) &&
-      !isIgnore(error) &&
-      !isReject(error) &&
-      !isPause(error) &&
-      (errors === undefined || isOneOf(error, errors));
+      !isTaskPredicate(error) && (errors === undefined || isOneOf(error, errors));
     return make(
       handleWhen((error) => counts(unsuppressed(error))),
       { halfOpenAfter: resetAfter * 1000, breaker: new ConsecutiveBreaker(failures) },

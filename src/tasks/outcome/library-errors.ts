@@ -4,6 +4,7 @@
  * error has decided what it means.
  */
 import { identifyError } from '../../protocol/values/error-identity.ts';
+import { recordOf } from '../../util/values/objects.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -46,7 +47,7 @@ export function readLibraryError(thrown: object): { readonly inner: object; read
   const error = thrown as Fields;
   const { name, message } = error;
   if (name === 'TypeError' && (message === 'fetch failed' || message === 'terminated')) {
-    const inner = fieldsOf(error['cause']);
+    const inner = recordOf(error['cause']);
     const isOfNetwork = typeof inner['code'] === 'string' && !BAD_REQUESTS.test(inner['code']);
     return { inner, names: isOfNetwork ? ['ConnectionError'] : [] };
   }
@@ -55,8 +56,8 @@ export function readLibraryError(thrown: object): { readonly inner: object; read
     return { inner: error, names: prismaNames({ meta: { driverAdapterError: error } }) };
   if (String(name).startsWith('PrismaClient')) return { inner: error, names: prismaNames(error) };
   // Prisma 8 wraps the error once more if a commit or rollback fails.
-  const outer = /^RUNTIME\.TRANSACTION_\w+_FAILED$/u.test(String(error['code'])) ? fieldsOf(error['cause']) : error;
-  const inner = fieldsOf(unwrapped(outer));
+  const outer = /^RUNTIME\.TRANSACTION_\w+_FAILED$/u.test(String(error['code'])) ? recordOf(error['cause']) : error;
+  const inner = recordOf(unwrapped(outer));
   if (outer['name'] === 'SqlConnectionError') return { inner, names: ['OperationalError', 'ConnectionError'] };
   const isMatch = name === 'SequelizeConnectionAcquireTimeoutError' || isOperational(inner);
   return { inner, names: isMatch ? ['OperationalError'] : [] };
@@ -85,8 +86,8 @@ function isOperational(error: Fields): boolean {
 
 function prismaNames({ name, message, code, errorCode, meta }: Fields): string[] {
   // A raw query has one code for every failure, and the database's own is among the details.
-  const { kind, originalCode = fieldsOf(meta)['code'] } = fieldsOf(
-    fieldsOf(fieldsOf(meta)['driverAdapterError'])['cause'],
+  const { kind, originalCode = recordOf(meta)['code'] } = recordOf(
+    recordOf(recordOf(meta)['driverAdapterError'])['cause'],
   );
   const codes = [code, errorCode, kind].map(String);
   if (codes.some((each) => PRISMA_LOST.test(each) || LOST_CODES.test(each)))
@@ -98,8 +99,4 @@ function prismaNames({ name, message, code, errorCode, meta }: Fields): string[]
     POSTGRESQL_STATES.test(String(originalCode)) ||
     MYSQL_NUMBERS.has(Number(originalCode));
   return isMatch ? ['OperationalError'] : [];
-}
-
-function fieldsOf(value: unknown): Fields {
-  return typeof value === 'object' && value !== null ? (value as Fields) : {};
 }

@@ -6,6 +6,7 @@
 import { CeleriacError, shareErrorClasses } from '../../errors.ts';
 import { etaOf, type Waits } from '../../protocol/waits.ts';
 import { readSafely } from './failure.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 
 export abstract class TaskPredicate extends CeleriacError {}
 
@@ -196,12 +197,8 @@ export function handOver(): Pause {
 export function describeReason(reason: unknown): string {
   if (reason instanceof Error) return `${reason.name}: ${reason.message}`;
   if (typeof reason === 'string') return reason;
-  try {
-    const text: unknown = JSON.stringify(reason); // undefined for functions and symbols
-    return typeof text === 'string' ? text : typeof reason;
-  } catch {
-    return typeof reason;
-  }
+  // `JSON.stringify` returns undefined for functions and symbols.
+  return tryOr(() => JSON.stringify(reason), undefined) ?? typeof reason;
 }
 
 // These checks compare `code` instead of using `instanceof`. node_modules may contain two copies of celeriac, so a
@@ -225,6 +222,10 @@ export function isReject(thrown: unknown): thrown is Reject {
 
 export function isPause(thrown: unknown): thrown is Pause {
   return readSafely(thrown, 'code') === 'CELERIAC_PAUSE';
+}
+
+export function isTaskPredicate(thrown: unknown): boolean {
+  return isRetry(thrown) || isIgnore(thrown) || isReject(thrown) || isPause(thrown);
 }
 
 shareErrorClasses({ TaskPredicate, Retry, Ignore, Reject, Pause });

@@ -99,7 +99,7 @@ describe('the task registry', () => {
     expect(registry.get('__proto__')).toBe(odd);
   });
 
-  test('keeps the last registration of a name, and refuses to serve it until the name is removed', () => {
+  test('keeps the last registration of a name, and refuses to serve it', () => {
     const registry = new TaskRegistry();
     const second = task('t', () => 1);
     registry.register(task('t'));
@@ -107,9 +107,6 @@ describe('the task registry', () => {
     expect(registry.get('t')).toBe(second);
     expect(() => registry.serve()).toThrow('task "t" is defined twice');
     expect(() => registry.serve()).toThrow('task "t" is defined twice');
-    registry.unregister('t');
-    registry.register(second);
-    expect(registry.serve()).toEqual([second]);
   });
 
   test('lists names in sorted order, and includes built-in tasks only on request', () => {
@@ -118,8 +115,6 @@ describe('the task registry', () => {
     expect(registry.names()).toEqual(['t.a', 't.b']);
     expect(registry.names({ builtins: true })).toEqual(['celery.chain', 't.a', 't.b']);
     expect([...registry].map(({ name }) => name)).toHaveLength(registry.size);
-    expect(registry.unregister('t.a')).toBe(true);
-    expect(registry.names()).toEqual(['t.b']);
   });
 
   test('suggests similar names for an unknown task', () => {
