@@ -126,6 +126,8 @@ beforeAll(async () => {
     'errors',
     'util/async/timers',
     'util/values/global-singleton',
+    'util/values/objects',
+    'util/values/try-or',
     'util/system/file-errors',
     'util/system/loaded-files',
     'util/system/shared-packages',
