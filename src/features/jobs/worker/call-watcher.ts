@@ -62,7 +62,7 @@ export class CallWatcher {
       open -= 1;
       wakeAtMs = Math.min(wakeAtMs, Date.now() + Math.min(open * DELAY_MS.perCall, DELAY_MS.max));
       clearTimeout(timer);
-      timer = setTimeout(() => this.wakeSoon(queue, field), wakeAtMs - Date.now());
+      timer = setTimeout(() => this.wakeSoon(queue, field), Math.max(wakeAtMs - Date.now(), 0));
     });
     const stop = (): void => {
       unwatch();
