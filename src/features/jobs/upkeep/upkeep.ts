@@ -44,9 +44,9 @@ export function roundSeconds(config: Config): number {
 }
 
 export class Upkeep {
+  readonly reconciler: Reconciler;
   readonly #ports: ReconcilePorts;
   readonly #kept: KeptJobs;
-  readonly #reconciler: Reconciler;
   readonly #lost: LostJobs;
   readonly #lifetimeMs: number;
   readonly #roundMs: number;
@@ -57,8 +57,8 @@ export class Upkeep {
   constructor(ports: ReconcilePorts) {
     this.#ports = ports;
     this.#kept = new KeptJobs(ports.store, ports.backend);
-    this.#reconciler = new Reconciler(ports);
-    this.#lost = new LostJobs(ports, this.#kept, this.#reconciler);
+    this.reconciler = new Reconciler(ports);
+    this.#lost = new LostJobs(ports, this.#kept, this.reconciler);
     this.#lifetimeMs = shortestLifetime(ports.config) * 1000;
     this.#roundMs = roundSeconds(ports.config) * 1000;
     this.#checkMs = Math.ceil(Math.min(this.#lifetimeMs / 4, MAX_CHECK_SECONDS * 1000));
@@ -168,7 +168,7 @@ export class Upkeep {
     // A run that has replaced itself still names its worker, so the job would pass for lost once that has stopped.
     const isReplaced = record?.isIgnored === true && readStatus(meta?.status) === 'running';
     if (record?.hasEnded === false && !isReplaced && !this.#lost.isForeign(job)) {
-      const repair = await this.#reconciler.reconcile(id);
+      const repair = await this.reconciler.reconcile(id);
       if (repair !== null && repair !== 'index') return false;
     }
     if (record?.resumedAs != null) {

@@ -22,7 +22,7 @@ import { orUndefined } from '../../../../util/values/or-undefined.ts';
 import { hashOf } from '../../store/format/call.ts';
 import type { ChildCall, Rank } from '../../store/format/journal-fields.ts';
 import type { Activity } from '../tree/activity.ts';
-import { callOf, ChildSender } from './child-sender.ts';
+import { callOf, ChildSender, type Outcome } from './child-sender.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { OpenWaits, Wait } from './open-waits.ts';
 import { attemptOf, isOfAttempt, type Replay } from '../outcomes/step-failures.ts';
@@ -41,8 +41,6 @@ export interface CallStep {
   /** Undefined for a step that a deploy has changed into a function while its call was open. */
   readonly signature: AnySignature | undefined;
 }
-
-type Outcome = Pick<TaskMeta, 'status' | 'result' | 'traceback'> & Partial<Pick<TaskMeta, 'dateDone'>>;
 
 export class ChildCalls {
   readonly #task: TaskContext;
