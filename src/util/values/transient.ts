@@ -58,6 +58,7 @@ export class TransientSet<Value> extends TransientMap<Value, Value> {
  * Returns a copy of an object literal, for one that waits in the prefetch buffer or for Redis. If most objects of a
  * literal once survive a collection, V8 allocates all later ones in its old generation (pretenuring), where they keep
  * finished tasks alive. It does not track copies. `celeriac worker` turns that off, but a worker in an app's process must not.
+ * Use it for at most four kinds of objects: with a fifth, V8 takes five times as long for each copy.
  */
 export function transient<Value extends object>(literal: Value): Value {
   return { ...literal };

@@ -48,7 +48,7 @@ export class CoreGates {
     const decode = (): Envelope => delivery.decode();
     const time = revokes.canvasTimeOf(envelope, decode, delivery.queue);
     if (time === undefined) return true;
-    request.envelope = { properties: { ...envelope.properties, [CANVAS_AT]: time } };
+    request.properties = { ...envelope.properties, [CANVAS_AT]: time };
     const checking = isLater && revokes.hasLaterTask(id, decode, time);
     if (checking === false) return true;
     return checking.then((isRevoked) => {
