@@ -1,11 +1,7 @@
 /** A channel's settings, and its callbacks into the worker. */
 import type { ExchangeType } from '../config/entries.ts';
 import type { Logger } from '../log.ts';
-import type { RedisOptions } from '../redis/base/options.ts';
-import type { RedisTarget } from '../redis/address/url.ts';
-import type { FanoutChannels } from './base/fanout.ts';
-import type { BrokerKeys } from './base/keys.ts';
-import type { QueueOrderStrategy } from './base/sources.ts';
+import type { BrokerSettings } from './base/settings.ts';
 import type { Demand, QueueRoom } from './fetching/demand.ts';
 import type { Delivery } from './holding/delivery.ts';
 import type { FallbackResponderSpec } from './leases/lease-manager.ts';
@@ -13,10 +9,7 @@ import type { MemberBinding } from './leases/scripts.ts';
 import type { QueueDeclaration } from './routing/queue.ts';
 import type { LoopBlockLimit } from '../util/system/loop-block-limit.ts';
 
-export interface ChannelOptions {
-  readonly target: RedisTarget;
-  readonly connection: RedisOptions;
-  readonly keys: BrokerKeys;
+export interface ChannelOptions extends BrokerSettings {
   readonly logger: Logger;
   readonly nodename: string;
   /**
@@ -28,14 +21,7 @@ export interface ChannelOptions {
   readonly queues: readonly QueueDeclaration[];
   /** Types of other known exchanges, needed to restore messages that were published through them. */
   readonly exchangeTypes?: ReadonlyMap<string, ExchangeType>;
-  readonly fanout: FanoutChannels;
-  readonly deadletterQueue?: string | undefined;
-  readonly prioritySteps: readonly number[];
-  readonly queueOrderStrategy: QueueOrderStrategy;
   readonly leaseSeconds: number;
-  readonly visibilityTimeoutSeconds: number;
-  readonly unackedMutexExpireSeconds: number;
-  readonly unackedRestoreLimit: number | null;
   readonly loopBlockLimit: LoopBlockLimit;
   /** The thread that responds to remote control while the event loop is blocked. */
   readonly fallbackResponder?: FallbackResponderSpec | undefined;

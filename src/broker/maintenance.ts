@@ -13,7 +13,7 @@ import type { Membership } from './leases/membership.ts';
 import { Leases } from './leases/leases.ts';
 import { Recovery } from './leases/recovery.ts';
 import { CHECK_MAINTENANCE, deleteExpired } from './leases/scripts.ts';
-import { VisibilitySweep } from './leases/visibility-sweep.ts';
+import { sweepTimedOut } from './leases/visibility-sweep.ts';
 import type { Bindings } from './routing/bindings.ts';
 
 export interface MaintenanceDeps {
@@ -74,18 +74,10 @@ export class Maintenance {
   }
 
   async sweep(): Promise<void> {
-    const { logger, unackedMutexExpireSeconds, unackedRestoreLimit } = this.#options;
     const { redis, entries, onRestored } = this.#parts;
-    const sweep = new VisibilitySweep({
-      ...this.#options,
-      redis,
-      entries,
-      mutexExpireSeconds: unackedMutexExpireSeconds,
-      limit: unackedRestoreLimit,
-    });
-    const restored = await sweep.run();
+    const restored = await sweepTimedOut({ ...this.#options, redis, entries });
     if (restored === 0) return;
-    logger.info(`Restored ${restored} message(s) whose visibility timeout had passed`);
+    this.#options.logger.info(`Restored ${restored} message(s) whose visibility timeout had passed`);
     onRestored();
   }
 

@@ -24,7 +24,6 @@ export interface TestChannel {
 
 interface Overrides extends Partial<ChannelOptions> {
   readonly recoveryIntervalSeconds?: number;
-  readonly unackedRestoreIntervalSeconds?: number;
   readonly withoutMaintenance?: boolean;
 }
 
@@ -47,6 +46,8 @@ export function testChannel(url: string, overrides: Overrides = {}): TestChannel
     connection: { backoff: { startMs: 10, stepMs: 10, maxMs: 100, jitter: 0 } },
     keys: new BrokerKeys(),
     fanout: new FanoutChannels({ database: parseRedisTarget(url).db }),
+    deadletterQueue: undefined,
+    unackedRestoreIntervalSeconds,
     logger: keepingLogger(log),
     nodename: 'celery@test',
     prioritySteps: DEFAULT_PRIORITY_STEPS,

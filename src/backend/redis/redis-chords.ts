@@ -188,14 +188,8 @@ export class RedisChords implements Chords {
   }
 
   async #add(parts: readonly PartToAdd[]): Promise<(string | Error)[]> {
-    const { redis, isOrdered, expiresSeconds, headerExpiresSeconds, lockMs, codec } = this.#options;
-    const replies = await ADD_PARTS.run(redis, parts, {
-      isOrdered,
-      expiresSeconds,
-      headerExpiresSeconds,
-      lockMs,
-      headBytes: codec.partHeadBytes,
-    });
+    const { redis, codec } = this.#options;
+    const replies = await ADD_PARTS.run(redis, parts, { ...this.#options, headBytes: codec.partHeadBytes });
     return replies.map((status) =>
       typeof status === 'string' ? status : new BackendError(`chord part not counted: ${withoutScript(status.reason)}`),
     );

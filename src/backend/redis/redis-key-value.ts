@@ -8,6 +8,7 @@ import type { ProgressAction, ProgressAddress, StoredProgress } from '../progres
 import { NO_RETRIES } from '../retry-policy.ts';
 import { type RetryContext, withRetries } from './retrying-reads.ts';
 import { APPEND_ONCE, PROGRESS, RESERVE_RATE } from './scripts.ts';
+import * as reply from '../../redis/scripting/reply.ts';
 
 export class RedisKeyValue implements KeyValue {
   readonly #redis: RedisPort;
@@ -53,10 +54,8 @@ export class RedisKeyValue implements KeyValue {
   }
 
   async getFields(hash: string): Promise<Readonly<Record<string, string>>> {
-    const flat = (await this.#run(`${hash} not read`, (fullKey) =>
-      this.#redis.command('HGETALL', fullKey(hash)),
-    )) as string[];
-    return Object.fromEntries(flat.flatMap((name, i) => (i % 2 === 0 ? [[name, flat[i + 1] as string]] : [])));
+    const flat = await this.#run(`${hash} not read`, (fullKey) => this.#redis.command('HGETALL', fullKey(hash)));
+    return Object.fromEntries(reply.pairs(flat));
   }
 
   async delete(...keys: string[]): Promise<void> {

@@ -7,8 +7,8 @@
  */
 import type { Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { sleep } from '../../util/async/sleep.ts';
 import { setTimeout } from '../../util/async/timers.ts';
+import { withTimeout } from '../../util/async/with-timeout.ts';
 import { REPUBLISH } from './scripts.ts';
 
 /** A chunk accepts results for `COLLECT_MS` and is published after `DELAY_MS`, so each waits at least the difference. */
@@ -50,9 +50,7 @@ export class Republisher {
   /** Publishes all chunks at once, for a backend that closes. Waits only briefly for Redis. */
   async flush(): Promise<void> {
     if (this.#timers.size === 0) return;
-    const sent = Promise.all([...this.#timers.keys()].map((chunk) => this.#publish(chunk)));
-    const done = new AbortController();
-    await Promise.race([sent.finally(() => done.abort()), sleep(MAX_FLUSH_MS, done.signal)]);
+    await withTimeout(MAX_FLUSH_MS, Promise.all([...this.#timers.keys()].map((chunk) => this.#publish(chunk))));
   }
 
   #open(now: number): Chunk {

@@ -26,7 +26,8 @@ import { BackendError, RedisReplyError } from '../../errors.ts';
 import { JSON_ONLY, type Logger } from '../../log.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import { SUCCESS, WAITING_STATES } from '../../protocol/states.ts';
-import { pause, sleep } from '../../util/async/sleep.ts';
+import { pause } from '../../util/async/sleep.ts';
+import { withTimeout } from '../../util/async/with-timeout.ts';
 import { Outage } from './outage.ts';
 import { withoutScript } from '../../redis/base/errors.ts';
 import { isTransientReply, isFixableReply } from '../../redis/base/classify-error.ts';
@@ -88,10 +89,7 @@ interface Attempt {
 }
 
 export class ResultWriter {
-  readonly #options: ResultWriterOptions;
-  readonly #maxRecords: number;
-  readonly #maxBytes: number;
-  readonly #maxWaitingBytes: number;
+  readonly #options: Required<ResultWriterOptions>;
   #queue: PendingWrite[] = [];
   #sending: PendingWrite[] = [];
   #pending = 0;
@@ -111,14 +109,9 @@ export class ResultWriter {
   #loggedUnpublished = false;
 
   constructor(options: ResultWriterOptions) {
-    this.#options = options;
-    this.#maxRecords = options.maxRecords ?? 200;
-    this.#maxBytes = options.maxBytes ?? 1024 * 1024;
-    this.#maxWaitingBytes = options.maxWaitingBytes ?? 256 * 1024 * 1024;
+    this.#options = { maxRecords: 200, maxBytes: 1024 * 1024, maxWaitingBytes: 256 * 1024 * 1024, ...options };
     this.#outage = new Outage({
-      redis: options.redis,
-      logger: options.logger,
-      retry: options.retry,
+      ...options,
       pending: () => this.#pending,
       giveUp: (reason) => this.#giveUp(reason),
       onReady: () => this.#wake?.abort(),
@@ -139,7 +132,7 @@ export class ResultWriter {
     this.#outage.onWrite();
     if (this.#outage.isActive && !write.isReady) {
       this.#dropSuperseded(write.key);
-      if (this.#pendingBytes + write.value.length > this.#maxWaitingBytes) {
+      if (this.#pendingBytes + write.value.length > this.#options.maxWaitingBytes) {
         return notStored(write, `${this.#pendingBytes} bytes of results are already waiting for Redis`);
       }
     }
@@ -195,10 +188,7 @@ export class ResultWriter {
   async close(timeoutMs = 10_000): Promise<void> {
     this.#closed = true;
     this.#wake?.abort();
-    if (this.#pumping !== null) {
-      const flushed = new AbortController();
-      await Promise.race([this.#pumping.finally(() => flushed.abort()), sleep(timeoutMs, flushed.signal)]);
-    }
+    if (this.#pumping !== null) await withTimeout(timeoutMs, this.#pumping);
     this.#outage.close();
     this.#isAbandoned = true;
     this.#wake?.abort();
@@ -262,7 +252,7 @@ export class ResultWriter {
     let bytes = 0;
     for (const { value } of this.#queue) {
       bytes += value.length;
-      if (count === this.#maxRecords || (bytes > this.#maxBytes && count > 0)) break;
+      if (count === this.#options.maxRecords || (bytes > this.#options.maxBytes && count > 0)) break;
       count += 1;
     }
     return this.#queue.splice(0, count);

@@ -115,9 +115,7 @@ export class DeadLetters {
 
   /** Returns the dead letters that match the query, newest first. */
   async list(query?: DeadLetterQuery): Promise<DeadLetter[]> {
-    const found: DeadLetter[] = [];
-    for await (const letter of this.each(query)) found.push(letter);
-    return found;
+    return Array.fromAsync(this.each(query));
   }
 
   /**

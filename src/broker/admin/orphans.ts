@@ -8,6 +8,7 @@ import { parseBinding } from '../routing/bindings.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { scanKeys } from '../places/scan-keys.ts';
 import { escapeGlob } from '../../util/values/glob.ts';
+import type { OtherExchanges } from './bound-queues.ts';
 
 export interface Orphan {
   readonly kind: 'mailbox' | 'reply-binding' | 'event-queue' | 'reply-list';
@@ -19,13 +20,9 @@ export interface Orphan {
   readonly owner: string;
 }
 
-export interface OrphanOptions {
+export interface OrphanOptions extends OtherExchanges {
   readonly redis: RedisPort;
   readonly keys: BrokerKeys;
-  /** Value of the `control_exchange` setting. */
-  readonly controlExchange: string;
-  /** Value of the `event_exchange` setting. */
-  readonly eventExchange: string;
   /** Returns the node names of the workers that respond to remote control. */
   readonly alive: () => Promise<ReadonlySet<string>>;
   /** Waits long enough for a live client to read its replies. */
@@ -49,23 +46,16 @@ export async function findOrphans(options: OrphanOptions): Promise<Orphan[]> {
   const isListeningToEvents = await hasSubscribers(redis);
   const eventQueues = isListeningToEvents ? [] : await members(redis, keys.binding(eventExchange));
   const queueOf = (member: string): string => parseBinding(keys, member)?.queue ?? member;
+  const binding =
+    (kind: Orphan['kind'], key: string) =>
+    (member: string): Orphan => ({ kind, key, member, owner: queueOf(member) });
   const suffix = `.${controlExchange}.pidbox`;
   return [
     ...boundMailboxes
       .filter((member) => !nodes.has(queueOf(member).slice(0, -suffix.length)))
-      .map((member) => ({ kind: 'mailbox' as const, key: mailboxes, member, owner: queueOf(member) })),
-    ...stillBound.map((member) => ({
-      kind: 'reply-binding' as const,
-      key: replies,
-      member,
-      owner: queueOf(member),
-    })),
-    ...eventQueues.map((member) => ({
-      kind: 'event-queue' as const,
-      key: keys.binding(eventExchange),
-      member,
-      owner: queueOf(member),
-    })),
+      .map(binding('mailbox', mailboxes)),
+    ...stillBound.map(binding('reply-binding', replies)),
+    ...eventQueues.map(binding('event-queue', keys.binding(eventExchange))),
     ...lists
       .filter((_list, i) => (lengths[i] ?? 0) > 0 && (laterLengths[i] ?? 0) >= (lengths[i] ?? 0))
       .map((key) => ({ kind: 'reply-list' as const, key, member: null, owner: key })),

@@ -23,18 +23,22 @@ export const READ_LIST_PAGE = defineScript({
   reply: reply.record({ behind: reply.integer, messages: reply.list(reply.bytes) }),
 });
 
-interface Queued {
-  /**
-   * The name under which the message is stored in the `unacked` hash while it is being moved. It must not be in use
-   * yet.
-   */
+/** A message that is being moved to another broker. */
+export interface Transfer {
+  /** The message's field in the `unacked` hash. For a queued message, it must not be in use yet. */
   readonly field: string;
+  /** Full key of the source list, to which the message is requeued if the transfer fails. */
+  readonly list: string;
   readonly message: Buffer;
   /**
-   * The message to store in `unacked`, with one latin1 character per byte. Missing headers are added, because a Python
-   * worker cannot restore a message without them.
+   * The message to store in `unacked`, with one latin1 character per byte. It equals `message`, except that missing
+   * headers are added, because a Python worker cannot restore a message without them.
    */
   readonly raw: string;
+}
+
+/** A message to transfer that is still in its source list. */
+export interface QueuedTransfer extends Transfer {
   /** The message's position in the list when it was read. Position 1 is consumed next. */
   readonly position: number;
 }
@@ -42,7 +46,14 @@ interface Queued {
 /** Moves messages from a list into `unacked`. @returns the indexes of the messages that were still in the list */
 export const HOLD_QUEUED = defineScript({
   file: 'broker/admin/lua/hold-queued.lua',
-  call: (id: CallId, keys: BrokerKeys, instance: string, queue: string, list: string, messages: readonly Queued[]) => {
+  call: (
+    id: CallId,
+    keys: BrokerKeys,
+    instance: string,
+    queue: string,
+    list: string,
+    messages: readonly QueuedTransfer[],
+  ) => {
     const [first = 0, last = 0] = [messages[0]?.position, messages.at(-1)?.position];
     const messageArgs = messages.flatMap(({ field, message, raw }) => [
       field,

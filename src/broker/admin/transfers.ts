@@ -9,7 +9,7 @@ import { IdempotentCalls } from '../holding/idempotent-calls.ts';
 import { Membership } from '../leases/membership.ts';
 import { ACK, REQUEUE } from '../holding/scripts.ts';
 import { HOLD_DEFERRED, type Origin } from '../places/scripts.ts';
-import { HOLD_QUEUED } from './scripts.ts';
+import { HOLD_QUEUED, type QueuedTransfer, type Transfer } from './scripts.ts';
 import type { BrokerSettings } from '../base/settings.ts';
 import { LoopBlockLimit } from '../../util/system/loop-block-limit.ts';
 
@@ -19,26 +19,6 @@ export interface TransfersOptions {
   readonly logger: Logger;
   readonly nodename: string;
   readonly leaseSeconds: number;
-}
-
-/** A message that is being moved to another broker. */
-export interface Transfer {
-  /** The message's field in the `unacked` hash. */
-  readonly field: string;
-  /** Full key of the source list, to which the message is requeued if the transfer fails. */
-  readonly list: string;
-  readonly message: Buffer;
-  /**
-   * The message to store in `unacked`, with one latin1 character per byte. It equals `message`, except that missing
-   * headers are added, because a Python worker cannot restore a message without them.
-   */
-  readonly raw: string;
-}
-
-/** A message to transfer that is still in its source list. */
-export interface QueuedTransfer extends Transfer {
-  /** The message's position in the list when it was read. Position 1 is consumed next. */
-  readonly position: number;
 }
 
 export class Transfers {

@@ -13,6 +13,7 @@ const CHUNK = 64;
 const MAX_CHUNKS = 8;
 
 export interface ChunkRequest extends Omit<Demand, 'max'> {
+  /** The script stops popping once it has reached this many bytes. */
   readonly maxBytes: number;
 }
 

@@ -8,19 +8,12 @@ import type { Anchor } from '../holding/delivery.ts';
 import { DUE_TOLERANCE_MICROS } from '../holding/position.ts';
 import { holdKeys } from '../holding/scripts.ts';
 import type { ScanReport } from './anchors.ts';
+import type { ChunkRequest } from './chunk-plan.ts';
 
 /** The error code that scripts return if the calling worker is no longer registered in Redis (lua/membership.lua). */
 export const NO_MEMBER = 'NOMEMBER';
 
-export interface TakeRequest {
-  /** Number of free slots, that is, tasks that could start immediately. */
-  readonly free: number;
-  /** How many more messages may be prefetched. */
-  readonly room: number;
-  /** Number of messages that are currently prefetched. */
-  readonly ahead: number;
-  /** The script stops popping once it has reached this many bytes. */
-  readonly maxBytes: number;
+export interface TakeRequest extends ChunkRequest {
   /** Maximum size of one message. For a larger message, the reply contains only its size. */
   readonly maxMessageBytes: number;
   /**

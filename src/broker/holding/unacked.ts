@@ -5,8 +5,7 @@
  */
 import type { Logger } from '../../log.ts';
 import { markReturned, type Crashes } from '../../protocol/crashes.ts';
-import { markRedelivered } from '../../protocol/redelivery.ts';
-import { entryText } from '../../protocol/redelivery.ts';
+import { entryText, markRedelivered } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { TypedScript } from '../../redis/scripting/script.ts';
 import { Chunker } from '../../util/async/chunker.ts';

@@ -10,6 +10,7 @@ import { performance as nodePerformance } from 'node:perf_hooks';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { OutageTraces } from './outage-traces.ts';
+import * as reply from '../../redis/scripting/reply.ts';
 
 export type Liveness = 'alive' | 'dead' | 'unknown';
 
@@ -135,14 +136,12 @@ export class Leases {
     const before = nodePerformance.eventLoopUtilization();
     const [[now], scores] = await Promise.all([
       this.#redis.command('TIME') as Promise<[string]>,
-      this.#redis.command('ZRANGE', keys.members, 0, -1, 'WITHSCORES') as Promise<string[]>,
+      this.#redis.command('ZRANGE', keys.members, 0, -1, 'WITHSCORES'),
     ]);
     // Neither a busy event loop nor a network that is always slow is an outage. They would prevent recovery forever.
     const isSlow = nodePerformance.eventLoopUtilization(before).idle > STALL_MS;
     if (isSlow && !this.#wasSlow) this.#outageEnded();
     this.#wasSlow = isSlow;
-    const ends = new Map<string, number>();
-    for (let i = 0; i < scores.length; i += 2) ends.set(String(scores[i]), Number(scores[i + 1]));
-    return { now: Number(now), ends };
+    return { now: Number(now), ends: new Map(reply.pairs(scores).map(([instance, end]) => [instance, Number(end)])) };
   }
 }

@@ -20,6 +20,7 @@ import { repeatable } from '../base/once.ts';
 import { REQUEUE_INBOXES, REQUEUE_ASIDE, REQUEUE, DEAD_LETTER } from '../holding/scripts.ts';
 import { Leases } from './leases.ts';
 import { LEAVE } from './scripts.ts';
+import * as reply from '../../redis/scripting/reply.ts';
 
 export interface RecoveryOptions {
   readonly redis: RedisPort;
@@ -88,10 +89,8 @@ export class Recovery {
   async #isForeign(member: string): Promise<boolean> {
     const { redis, keys, own } = this.#options;
     if (own === undefined) return false;
-    const [layout, queues] = (await redis.command('HMGET', keys.member(member), 'layout', 'queues')) as (
-      | string
-      | null
-    )[];
+    const fields = await redis.command('HMGET', keys.member(member), 'layout', 'queues');
+    const [layout, queues] = fields as (string | null)[];
     if (layout == null || layout === own.layout) return false;
     // The same app may have changed its priority settings.
     return !hasUnackedOf(layout, keys) || !parseList(queues ?? undefined).some((queue) => own.queues.includes(queue));
@@ -106,7 +105,9 @@ export class Recovery {
     { lists = [], isCauseKnown = true }: { readonly lists?: readonly string[]; readonly isCauseKnown?: boolean } = {},
   ): Promise<number> {
     const { redis, keys, logger, recordsCrashes = false } = this.#options;
-    const record = toRecord((await redis.command('HGETALL', keys.member(member))) as string[]);
+    const record: Partial<MemberRecord> = Object.fromEntries(
+      reply.pairs(await redis.command('HGETALL', keys.member(member))),
+    );
     const allLists = [...new Set([...parseList(record.lists), ...lists])];
     const inboxes = allLists.map((list) => [keys.inbox(member, list), list] as const);
     const held = Number(await redis.command('ZCARD', keys.held(member)));
@@ -174,11 +175,6 @@ export class Recovery {
     const { queue } = unwrapEntry(entry.toString('latin1'), true);
     await DEAD_LETTER.run(redis, repeatable(keys), keys, member, quarantineMaxLength, { field, queue, reason });
   }
-}
-
-function toRecord(pairs: string[] | Record<string, string>): Partial<MemberRecord> {
-  if (!Array.isArray(pairs)) return pairs;
-  return Object.fromEntries(pairs.flatMap((name, i) => (i % 2 === 0 ? [[name, pairs[i + 1]]] : [])));
 }
 
 function parsePairs(json: string | undefined): [string, string][] {

@@ -107,14 +107,12 @@ export const LEAVE = defineScript({
     const bindings = dead?.bindings ?? [];
     return {
       keys: [
-        ...[
-          keys.members,
-          keys.member(instance),
-          keys.answers(instance),
-          keys.expiry,
-          keys.held(instance),
-          keys.aside(instance),
-        ],
+        keys.members,
+        keys.member(instance),
+        keys.answers(instance),
+        keys.expiry,
+        keys.held(instance),
+        keys.aside(instance),
         ...lists.map((list) => keys.inbox(instance, list)),
         ...queues.map((queue) => keys.consumers(queue)),
         ...bindings.map(([key]) => key),

@@ -51,6 +51,10 @@ export function record<Shape extends object>(fields: Fields<Shape>): Reader<Shap
   return (reply) => readAt(asList(reply), 0);
 }
 
+/** Reads the reply of HGETALL, or of a range with scores. */
+export const pairs: Reader<[string, string][]> = (reply) =>
+  rows({ name: text, value: text })(reply).map(({ name, value }) => [name, value]);
+
 /** Reads a flat list as an array of objects. With two fields, `{ 3, 'a', 4, 'b' }` becomes two objects. */
 export function rows<Shape extends object>(fields: Fields<Shape>): Reader<Shape[]> {
   const readAt = recordReader(fields);

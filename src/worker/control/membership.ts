@@ -11,6 +11,7 @@ import { readRevoked } from '../peers/mingle.ts';
 import { SOFTWARE } from '../peers/software.ts';
 import type { WorkerState } from '../request/state.ts';
 import { command, ok, ANY_KWARGS, type CommandTable } from './command.ts';
+import type { Revokes } from '../peers/revokes.ts';
 
 export interface MembershipPorts {
   readonly nodename: string;
@@ -18,21 +19,20 @@ export interface MembershipPorts {
   readonly clock: LamportClock;
   readonly events: EventDispatcher;
   readonly logger: Logger;
-  /** Records the revoked task ids that another worker sent. */
-  readonly learn: (revoked: ReadonlyMap<string, number>) => void;
+  readonly revokes: Pick<Revokes, 'learn'>;
   /** Takes part in an election. Does nothing if gossip is disabled. */
   readonly election: (id: unknown, topic: unknown, action: unknown) => void;
 }
 
 export function membershipCommands(ports: MembershipPorts): CommandTable {
-  const { nodename, state, clock, events, logger, learn, election } = ports;
+  const { nodename, state, clock, events, logger, revokes, election } = ports;
   return {
     ping: command('ping', [ANY_KWARGS], () => ok('pong')),
     clock: command('clock', [ANY_KWARGS], () => ({ clock: clock.value })),
     hello: command('hello', ['from_node', 'revoked?', ANY_KWARGS], ({ from_node: from, revoked }) => {
       if (from === nodename) return null;
       logger.info(`sync with ${String(from)}`);
-      learn(readRevoked(revoked));
+      revokes.learn(readRevoked(revoked));
       // Send the starting worker the ids of the revoked tasks, without the times at which they were revoked, as Celery
       // 5.7 does. Celery takes those times from a monotonic clock, whose values are meaningless on another host.
       return { revoked: [...state.revoked].map(idToWrite), clock: clock.forward() };

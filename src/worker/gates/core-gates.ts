@@ -111,11 +111,8 @@ export class CoreGates {
    * be queued for one.
    */
   discard(request: Request, reason: 'revoked' | 'expired'): void {
-    this.#finishInBackground(
-      request,
-      'ending a task',
-      this.#ports.settlement.settle(request, { kind: 'discarded', reason }),
-    );
+    const settling = this.#ports.settlement.settle(request, { kind: 'discarded', reason });
+    this.#finishInBackground(request, 'ending a task', settling);
   }
 
   isRevokedOrExpired(request: Request): boolean {

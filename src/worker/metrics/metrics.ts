@@ -65,37 +65,15 @@ export class WorkerMetrics {
 
   #tasks(): void {
     const { tally } = this.#ports;
-    const registers = [this.#registry];
-    new Counter({
-      name: 'celery_tasks_total',
-      help: 'Finished tasks, by name and state.',
-      labelNames: ['task_name', 'status'] as const,
-      registers,
-      collect() {
-        this.reset();
-        for (const [task_name, { ended }] of tally.tasks)
-          for (const [status, count] of ended) this.inc({ task_name, status }, count);
-      },
+    this.#counter('celery_tasks_total', 'Finished tasks, by name and state.', ['task_name', 'status'], (counter) => {
+      for (const [task_name, { ended }] of tally.tasks)
+        for (const [status, count] of ended) counter.inc({ task_name, status }, count);
     });
-    new Counter({
-      name: 'celery_task_total',
-      help: 'Finished tasks, by state.',
-      labelNames: ['status'] as const,
-      registers,
-      collect() {
-        this.reset();
-        for (const { ended } of tally.tasks.values()) for (const [status, count] of ended) this.inc({ status }, count);
-      },
+    this.#counter('celery_task_total', 'Finished tasks, by state.', ['status'], (counter) => {
+      for (const { ended } of tally.tasks.values()) for (const [status, count] of ended) counter.inc({ status }, count);
     });
-    new Counter({
-      name: 'celery_task_retries_total',
-      help: 'Task retries, by name.',
-      labelNames: ['task_name'] as const,
-      registers,
-      collect() {
-        this.reset();
-        for (const [task_name, { ended }] of tally.tasks) this.inc({ task_name }, ended.get('RETRY') ?? 0);
-      },
+    this.#counter('celery_task_retries_total', 'Task retries, by name.', ['task_name'], (counter) => {
+      for (const [task_name, { ended }] of tally.tasks) counter.inc({ task_name }, ended.get('RETRY') ?? 0);
     });
     const durations = (of: (numbers: TaskStats) => Histogram) => () =>
       // Export duration histograms only for tasks that have run on this worker. An empty histogram would still add
@@ -144,15 +122,14 @@ export class WorkerMetrics {
       'Whether Redis may evict tasks or results when its memory is full: 1 or 0.',
       () => Number(figures().mayEvict),
     );
-    this.#counter(
-      'celery_broker_reconnects_total',
-      'Number of reconnections to the broker.',
-      () => figures().reconnects,
+    this.#counter('celery_broker_reconnects_total', 'Number of reconnections to the broker.', [], (counter) =>
+      counter.inc(figures().reconnects),
     );
     this.#counter(
       'celery_lease_losses_total',
       'Messages that other workers took over from this worker.',
-      () => figures().leaseLosses,
+      [],
+      (counter) => counter.inc(figures().leaseLosses),
     );
     new Gauge({
       name: 'celery_active_tasks',
@@ -208,14 +185,16 @@ export class WorkerMetrics {
     });
   }
 
-  #counter(name: string, help: string, value: () => number): void {
+  /** @param fill - is called at each scrape, with the counter at 0 */
+  #counter(name: string, help: string, labelNames: string[], fill: (counter: Counter) => void): void {
     new Counter({
       name,
       help,
+      labelNames,
       registers: [this.#registry],
       collect() {
         this.reset();
-        this.inc(value());
+        fill(this);
       },
     });
   }

@@ -83,9 +83,7 @@ export class QueueWatch {
     // older than this worker: worker ids (`instance`) sort by creation time.
     const before = [...new Set(liveConsumers.flat())].filter((other) => other < instance);
     await SET_MEMBER_FIELD.run(redis, keys, keys.member(instance), SCRAPED_AT_FIELD, now);
-    const scrapedAt = await redis.pipeline([
-      ...before.map((other): RedisCommand => ['HGET', keys.member(other), SCRAPED_AT_FIELD]),
-    ]);
+    const scrapedAt = await redis.pipeline(before.map((other) => ['HGET', keys.member(other), SCRAPED_AT_FIELD]));
     const reporters = new Set(before.filter((_, i) => Number(scrapedAt[i] ?? 0) > now - MAX_SCRAPE_AGE_SECONDS));
     return queues.filter((_, i) => liveConsumers[i]?.some((other) => reporters.has(other)) !== true);
   }

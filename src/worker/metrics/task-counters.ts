@@ -7,9 +7,7 @@ import type { Request } from '../request/request.ts';
 import type { TaskObserver } from '../reporting/task-observer.ts';
 
 /** Upper bounds of the histogram buckets in seconds, from one millisecond to half an hour. */
-export const BUCKETS = [
-  ...[0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1800],
-] as const;
+export const BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1800];
 
 /**
  * The label shared by all unregistered tasks. Using their real names would let senders create an unbounded number of

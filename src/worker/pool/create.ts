@@ -87,18 +87,9 @@ const ALIVE_SECONDS = 60;
 
 /** @throws ConfigError if the pool's children need the app's module and it is unknown, or for prefork on Deno. */
 export function createPool(options: PoolOptions): Pool {
-  const { name, concurrency, runtime, logger, config, nodename } = options;
-  if (name === 'async' || name === 'solo') {
-    const { running, loopBlockLimit } = options;
-    return new AsyncPool({
-      name,
-      concurrency: name === 'solo' ? 1 : concurrency,
-      runtime,
-      logger,
-      running,
-      loopBlockLimit,
-    });
-  }
+  const { name, concurrency, config } = options;
+  if (name === 'async' || name === 'solo')
+    return new AsyncPool({ ...options, name, concurrency: name === 'solo' ? 1 : concurrency });
   if (name === 'prefork' && 'deno' in process.versions) {
     throw new ConfigError(
       'pool prefork does not work on Deno, whose child processes cannot open the sockets that connect them to the ' +
@@ -106,20 +97,17 @@ export function createPool(options: PoolOptions): Pool {
     );
   }
   return new ChildPool({
+    ...options,
     name,
     launch: name === 'threads' ? launchThread : processLauncher(config.workerLostWait),
     size: concurrency,
     slots: config.celeriacChildConcurrency,
     spares: config.celeriacPoolSpares,
     source: requireSource(options.source, name),
-    nodename,
     maxTasksPerChild: config.workerMaxTasksPerChild,
     maxMemoryKibibytes: config.workerMaxMemoryPerChild,
     aliveTimeoutSeconds: isGiven(config, 'worker_proc_alive_timeout') ? config.workerProcAliveTimeout : ALIVE_SECONDS,
     defaultLimits: { hard: config.taskTimeLimit, soft: config.taskSoftTimeLimit },
     redirect: options.redirect ?? null,
-    reassigned: options.reassigned,
-    runtime,
-    logger,
   });
 }

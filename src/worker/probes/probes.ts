@@ -18,10 +18,7 @@ import {
 import { setInterval } from '../../util/async/timers.ts';
 import type { LoopBlockLimit } from '../../util/system/loop-block-limit.ts';
 
-export interface ProbeOptions {
-  readonly healthPort: number | null;
-  readonly metricsPort: number | null;
-  readonly host: string | null;
+export interface ProbeOptions extends Pick<ProbeThreadData, 'healthPort' | 'metricsPort' | 'host'> {
   /** /livez fails once the event loop has been blocked for longer than this. */
   readonly loopBlockLimit: LoopBlockLimit;
   readonly isConsuming: () => boolean;
@@ -51,13 +48,8 @@ export class Probes {
   async start(): Promise<{ readonly healthPort: number | null; readonly metricsPort: number | null }> {
     const { healthPort, metricsPort, host, loopBlockLimit, logger } = this.#options;
     setInterval(() => this.#beat(), BEAT_MS).unref();
-    const workerData: ProbeThreadData = {
-      healthPort,
-      metricsPort,
-      host,
-      shared: this.#shared,
-      blockLimit: loopBlockLimit.shared,
-    };
+    const blockLimit = loopBlockLimit.shared;
+    const workerData: ProbeThreadData = { healthPort, metricsPort, host, shared: this.#shared, blockLimit };
     const thread = new Thread(siblingModule('./probe-thread', import.meta.url), {
       workerData,
       name: 'celeriac-probes',
@@ -84,8 +76,7 @@ export class Probes {
   changed(): void {
     this.#beat();
     const warning = this.#options.warning();
-    if (warning !== undefined && this.#thread !== undefined)
-      this.#post(this.#thread, { kind: 'warning', text: warning });
+    if (warning !== undefined) this.#post({ kind: 'warning', text: warning });
   }
 
   #beat(): void {
@@ -97,13 +88,13 @@ export class Probes {
     const { metrics, logger } = this.#options;
     try {
       const made = await metrics?.();
-      if (made !== undefined && this.#thread !== undefined) this.#post(this.#thread, { kind: 'metrics', ...made });
+      if (made !== undefined) this.#post({ kind: 'metrics', ...made });
     } catch (error) {
       logger.error('The metrics could not be gathered', { error });
     }
   }
 
-  #post(thread: Thread, command: ProbeCommand): void {
-    thread.postMessage(command);
+  #post(command: ProbeCommand): void {
+    this.#thread?.postMessage(command);
   }
 }

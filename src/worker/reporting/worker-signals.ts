@@ -1,6 +1,7 @@
 /**
  * Helpers that send the worker's signals. Per-task helpers first check for receivers, so an unused signal costs
- * nothing. Callers await the helpers that return a promise. The other helpers are for code that must not block.
+ * nothing. Callers await the helpers that return a promise. The others do not wait, for code that must not block.
+ * That is safe because `send` never rejects.
  *
  * Counterparts: the signal calls in celery/apps/worker.py, worker/{worker,request,strategy}.py and
  * worker/consumer/consumer.py, 5.6.3. See docs/reference/signals.md.
@@ -10,7 +11,6 @@ import type { Delivery } from '../../broker/holding/delivery.ts';
 import type { NotRegisteredError } from '../../errors.ts';
 import type { Logger } from '../../log.ts';
 import type { TaskHeaders } from '../../protocol/task-message.ts';
-import type { Signal, SignalPayload } from '../../signals/signal.ts';
 import { signals, type RefusedMessage, type WorkerInstance } from '../../signals/signals.ts';
 import type { Request } from '../request/request.ts';
 import type { RevokeReason } from './task-events.ts';
@@ -24,7 +24,7 @@ export async function emitLifecycle(name: LifecycleSignal, instance: WorkerInsta
 
 export function emitHeartbeat(instance: WorkerInstance, logger: Logger): void {
   if (signals.heartbeatSent.isListened)
-    sendInBackground(signals.heartbeatSent, { sender: instance.nodename, instance }, logger);
+    void signals.heartbeatSent.send({ sender: instance.nodename, instance }, logger);
 }
 
 export async function emitSetup(instance: WorkerInstance, conf: Config, logger: Logger): Promise<void> {
@@ -46,11 +46,7 @@ export async function emitShuttingDown(
 
 export function emitReceived({ headers, args, kwargs }: Request, logger: Logger): void {
   if (!signals.taskReceived.isListened) return;
-  sendInBackground(
-    signals.taskReceived,
-    { sender: headers.task, request: asText({ ...headers, args, kwargs }) },
-    logger,
-  );
+  void signals.taskReceived.send({ sender: headers.task, request: asText({ ...headers, args, kwargs }) }, logger);
 }
 
 export function emitRevoked(
@@ -82,7 +78,7 @@ export function emitFailure(
 
 export function emitRejected(delivery: Delivery, exc: unknown, logger: Logger): void {
   if (!signals.taskRejected.isListened) return;
-  sendInBackground(signals.taskRejected, { sender: null, message: rejectedMessage(delivery), exc }, logger);
+  void signals.taskRejected.send({ sender: null, message: rejectedMessage(delivery), exc }, logger);
 }
 
 export function emitUnknown(
@@ -92,26 +88,13 @@ export function emitUnknown(
   logger: Logger,
 ): void {
   if (!signals.taskUnknown.isListened) return;
-  sendInBackground(
-    signals.taskUnknown,
-    { sender: task, message: rejectedMessage(delivery), exc, name: task, id },
-    logger,
-  );
+  void signals.taskUnknown.send({ sender: task, message: rejectedMessage(delivery), exc, name: task, id }, logger);
 }
 
 export function emitInternalError({ headers, args, kwargs }: Request, exception: unknown, logger: Logger): void {
   if (!signals.taskInternalError.isListened) return;
   const payload = { sender: headers.task, taskId: headers.id, args, kwargs, exception };
-  sendInBackground(signals.taskInternalError, payload, logger);
-}
-
-/** Sends a signal without waiting for its receivers. This is safe because `send` never rejects. */
-function sendInBackground<Payload extends SignalPayload>(
-  signal: Signal<Payload>,
-  payload: Payload,
-  logger: Logger,
-): void {
-  void signal.send(payload, logger);
+  void signals.taskInternalError.send(payload, logger);
 }
 
 function rejectedMessage({ queue, raw }: Delivery): RefusedMessage {

@@ -1,5 +1,4 @@
 /** Finishes a duplicate of a unique task without running it, using the outcome of the task that held the key. */
-import { shouldStore } from '../../backend/should-store.ts';
 import { TaskRevokedError } from '../../errors.ts';
 import { storedException, toWireException } from '../../protocol/exceptions.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
@@ -10,6 +9,7 @@ import { storeFinalFailure } from './end-failed.ts';
 import { endHold } from './end-hold.ts';
 import type { SettlementPorts } from './ports.ts';
 import { reportFailure, reportSuccess } from './log-outcome.ts';
+import { storesState } from './store.ts';
 
 /** @param store - stores the outcome under the request's id, and continues its canvas */
 export async function settleJoined(
@@ -35,9 +35,5 @@ export async function settleJoined(
 }
 
 async function storeCopy(request: Request, outcome: TaskMeta, ports: SettlementPorts): Promise<void> {
-  const policy = {
-    ignoreResult: request.ignoresResult,
-    storeErrorsEvenIfIgnored: request.type.storeErrorsEvenIfIgnored,
-  };
-  await mirrorOutcome(request, outcome, { ...ports, isStored: shouldStore(outcome.status, policy) });
+  await mirrorOutcome(request, outcome, { ...ports, isStored: storesState(request, outcome.status) });
 }

@@ -36,7 +36,7 @@ export function startedRecord(request: Request, ports: SettlementPorts): ResultR
   return recordOf(request, { state: 'STARTED', result }, ports);
 }
 
-function storesState({ ignoresResult, type }: Request, state: string): boolean {
+export function storesState({ ignoresResult, type }: Request, state: string): boolean {
   return shouldStore(state, { ignoreResult: ignoresResult, storeErrorsEvenIfIgnored: type.storeErrorsEvenIfIgnored });
 }
 

@@ -20,11 +20,6 @@ export interface AutoscalerOptions extends AutoscaleRange {
   readonly quantity: () => number;
   readonly logger: Logger;
   readonly clock: Clock;
-  /**
-   * How long the pool waits after growing before it may shrink again.
-   * @defaultValue the AUTOSCALE_KEEPALIVE environment variable, or 30
-   */
-  readonly keepaliveSeconds?: number;
   /** Called when the min or max size changes, because the prefetch limit depends on it. */
   readonly changed: () => void;
 }
@@ -34,6 +29,7 @@ const KEEPALIVE_SECONDS = 30;
 
 export class Autoscaler {
   readonly #options: AutoscalerOptions;
+  /** How long the pool waits after growing before it may shrink again. */
   readonly #keepaliveMs: number;
   #max: number;
   #min: number;
@@ -44,7 +40,7 @@ export class Autoscaler {
     this.#options = options;
     this.#max = options.max;
     this.#min = options.min;
-    this.#keepaliveMs = (options.keepaliveSeconds ?? keepaliveFromEnv(options.logger)) * 1000;
+    this.#keepaliveMs = keepaliveFromEnv(options.logger) * 1000;
   }
 
   get max(): number {

@@ -12,11 +12,11 @@ const WARNING =
 
 const watch = globalSingleton('collectedFiles', () => ({ isStarted: false, hasWarned: false }));
 
-/** Returns true for the error that reports a collected file, or for the deprecation warning of Node.js before 25. */
+/** Returns true for the error that reports a collected file. */
 export function isCollectedFile(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
   const { code } = error as NodeJS.ErrnoException;
-  return code === 'DEP0137' || (code === 'ERR_INVALID_STATE' && /FileHandle.*garbage collection/u.test(error.message));
+  return code === 'ERR_INVALID_STATE' && /FileHandle.*garbage collection/u.test(error.message);
 }
 
 /**
@@ -30,9 +30,6 @@ export function surviveCollectedFiles(logger: Pick<Logger, 'warn'>): void {
     if (!watch.hasWarned) logger.warn(WARNING, { error });
     watch.hasWarned = true;
   };
-  process.on('warning', (warning) => {
-    if (isCollectedFile(warning)) warn(warning);
-  });
   // A permanent listener of `uncaughtException` would keep every other error from ending a program that embeds the worker.
   process.on('uncaughtExceptionMonitor', (error) => {
     if (isCollectedFile(error)) process.once('uncaughtException', warn);

@@ -60,10 +60,10 @@ export class ChildCalls {
   }
 
   async #execute(call: Call, body: string): Promise<unknown> {
-    const { runtime } = this.#options;
+    const { runtime, requestOf } = this.#options;
+    const request = 'run' in call ? requestOf(call.run) : undefined;
     switch (call.verb) {
       case 'state': {
-        const request = this.#options.requestOf(call.run);
         if (request === undefined) throw new IllegalStateError('the run has finished and can no longer store state');
         const { taskId, state, children } = call;
         const taskRequest = { ...request.toTaskRequest(), children: [...children] };
@@ -73,28 +73,20 @@ export class ChildCalls {
       case 'event':
         await runtime.sendEvent(call.type, loads(body) as Readonly<Record<string, unknown>>);
         return null;
-      case 'wait': {
-        const request = this.#options.requestOf(call.run);
+      case 'wait':
         if (request !== undefined) runtime.countResultWait?.(request, call.change);
         return null;
-      }
-      case 'room': {
-        const request = this.#options.requestOf(call.run);
+      case 'room':
         return request !== undefined && runtime.hasRoom?.(request, call.retry);
-      }
-      case 'hand over': {
-        const request = this.#options.requestOf(call.run);
+      case 'hand over':
         return request !== undefined && runtime.mayHandOver?.(request);
-      }
-      case 'replace': {
-        const request = this.#options.requestOf(call.run);
+      case 'replace':
         if (request === undefined || (await runtime.mayReplace?.(request)) === false) return false;
         // A child with other runs outlives this one's hard time limit, which may have passed meanwhile.
-        return this.#options.requestOf(call.run) !== undefined;
-      }
+        return requestOf(call.run) !== undefined;
       case 'value':
         if (!KEY_VALUE_METHODS.includes(call.method)) throw new IllegalStateError(`there is no ${call.method}`);
-        return callKeyValue(await runtime.values(this.#options.requestOf(call.run)), call.method, call.args);
+        return callKeyValue(await runtime.values(request), call.method, call.args);
     }
   }
 }

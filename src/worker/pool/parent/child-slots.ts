@@ -15,7 +15,7 @@ export interface ChildSlotsOptions {
   readonly supervisor: Supervisor;
   readonly limits: RunLimits;
   readonly maxTasksPerChild: number | null;
-  readonly reassigned: ((request: Request) => void) | undefined;
+  readonly reassigned?: ((request: Request) => void) | undefined;
 }
 
 export class ChildSlots {

@@ -6,52 +6,38 @@ import type { Child } from './child.ts';
 import type { ChildExit } from '../wire/link.ts';
 import type { LimitTimers } from '../base/time-limits.ts';
 
-export interface Run {
+export class Run {
   readonly request: Request;
   readonly seq: number;
-  readonly ended: PromiseWithResolvers<Outcome>;
+  readonly ended = Promise.withResolvers<Outcome>();
   child: Child | undefined;
   /**
    * True if the run counts toward the pool's occupied slots. This can be the case while it is still waiting for a
    * child.
    */
-  hasSlot: boolean;
-  isSent: boolean;
+  hasSlot = false;
+  isSent = false;
   /** True once the child has reported that it is starting the handler. */
-  hasBegun: boolean;
+  hasBegun = false;
   /** Number of times the run was reassigned because its child died before starting it. */
-  moves: number;
-  isOver: boolean;
+  moves = 0;
+  isOver = false;
   /**
    * True if the task has post-run hooks. The child then keeps the run's context and its slot until `Pool.release` is
    * called.
    */
-  hasHooks: boolean;
+  hasHooks = false;
   timers: LimitTimers | undefined;
   endMemoryWatch: (() => void) | undefined;
   /** The outcome to report if the pool kills the child deliberately, for example on a timeout. */
   forcedOutcome: Outcome | undefined;
   finishing: PromiseWithResolvers<HookFailure | null> | undefined;
-  windingDown?: PromiseWithResolvers<void>;
-}
+  windingDown: PromiseWithResolvers<void> | undefined;
 
-export function newRun(request: Request, seq: number): Run {
-  return {
-    request,
-    seq,
-    hasSlot: false,
-    ended: Promise.withResolvers<Outcome>(),
-    child: undefined,
-    isSent: false,
-    hasBegun: false,
-    moves: 0,
-    isOver: false,
-    hasHooks: false,
-    timers: undefined,
-    endMemoryWatch: undefined,
-    forcedOutcome: undefined,
-    finishing: undefined,
-  };
+  constructor(request: Request, seq: number) {
+    this.request = request;
+    this.seq = seq;
+  }
 }
 
 export function lost({ pid }: Child, { exitCode, signal }: ChildExit, suspects: number): Outcome {

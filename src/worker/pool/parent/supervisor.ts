@@ -22,7 +22,9 @@ export interface SupervisorOptions {
   /** The prefix of the children's names, such as `ForkPoolWorker`. A number is appended to it. */
   readonly title: string;
   readonly launch: Launch;
+  /** Number of child processes or threads. */
   readonly size: number;
+  /** Number of idle children kept ready to replace one that dies. */
   readonly spares: number;
   /** Number of tasks that each child runs at once. */
   readonly slots: number;
@@ -203,23 +205,20 @@ export class Supervisor {
   }
 
   #launch(role: ChildRole, heapMebibytes: number | null = null): Child {
-    const { title, launch, slots, clock, init, logger, aliveTimeoutSeconds, onFrame } = this.#options;
+    const { title, slots, init, logger } = this.#options;
     const name = `${title}-${(this.#lastChildNumber += 1)}`;
     if (signals.workerBeforeCreateProcess.isListened) {
       void signals.workerBeforeCreateProcess.send({ sender: null }, logger);
     }
     const child = new Child({
-      launch,
+      ...this.#options,
       name,
       slots: role === 'dedicated' ? 1 : slots,
       role,
       generation: this.#generation,
       heapMebibytes,
       init: init(name),
-      clock,
-      aliveTimeoutSeconds,
       onReady: () => this.#ready(),
-      onFrame,
       onGone: (gone, exit) => this.#handleExit(gone, exit),
     });
     this.#children.add(child);

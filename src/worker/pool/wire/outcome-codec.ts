@@ -58,15 +58,14 @@ export function encodeOutcome(
       return encodeOutcome(seq, { ...outcome, replacement }, isResultUnused, serializer);
     }
     const { runtimeSeconds = 0 } = outcome as { readonly runtimeSeconds?: number };
-    const failure: RunOutcome = {
-      kind: 'failure',
-      exception: describeError(error),
-      traceback: tracebackOf(error),
-      isExpected: false,
-      runtimeSeconds,
-    };
-    return { frame: frameOf(seq, OTHER, dumps(failure)), error };
+    return { frame: frameOf(seq, OTHER, dumps(unexpectedFailure(error, runtimeSeconds))), error };
   }
+}
+
+/** Returns the outcome of a run that has failed outside its handler. */
+export function unexpectedFailure(error: unknown, runtimeSeconds: number): RunOutcome {
+  const [exception, traceback] = [describeError(error), tracebackOf(error)];
+  return { kind: 'failure', exception, traceback, isExpected: false, runtimeSeconds };
 }
 
 /**
