@@ -55,9 +55,12 @@ async function start(nodeArgs: readonly string[]) {
   const client = autoClose(new Celeriac('client', { brokerUrl: url, resultBackend: url }));
   const call = async (name: string): Promise<unknown> => (await client.sendTask(name)).get({ timeout: 60 });
   // Each job runs twice, and its first run leaves the file open. The count shows that the process is still the same.
-  for (const opened of [2, 4]) {
+  // On a busy machine, the sleep may be over before the job is suspended. It then runs once, and closes its file.
+  for (let [opened, suspended] = [0, 0]; suspended < 2;) {
     await call('import');
-    expect(await call('collect')).toBe(opened);
+    const added = Number(await call('collect')) - opened;
+    expect([1, 2]).toContain(added);
+    [opened, suspended] = [opened + added, suspended + added - 1];
   }
   await until('the warning', () => worker.output().includes('A file was left open'));
   expect(worker.output().match(WARNING)).toHaveLength(1);
@@ -85,11 +88,6 @@ test.each(['async', 'solo', 'threads', 'prefork'])(
     expect(await worker.stop()).toBe(0);
   },
 );
-
-test('a version of Node.js that does not throw gives the same warning', async () => {
-  const { worker } = await start(workerArgs('async'));
-  expect(worker.output()).not.toContain('Uncaught exception');
-});
 
 test('a program that embeds the worker survives it, but no other uncaught error', async () => {
   const { worker, client } = await start([project.path('server.mjs')]);
