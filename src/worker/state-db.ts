@@ -14,6 +14,7 @@ import type { LimitedSet } from '../util/values/limited-set.ts';
 import { replaceFile } from '../util/system/replace-file.ts';
 import { monotonicSeconds } from './request/state.ts';
 import { setInterval } from '../util/async/timers.ts';
+import { jsonOrNull } from '../util/values/json-text.ts';
 
 const FORMAT = 'celeriac-state';
 const SAVE_INTERVAL_MS = 1_000;
@@ -100,15 +101,8 @@ export class StateDb {
 }
 
 function parse(text: string): [string, number][] | null {
-  let state: unknown;
-  try {
-    state = JSON.parse(text);
-  } catch {
-    return null;
-  }
-  if (typeof state !== 'object' || state === null || Reflect.get(state, 'format') !== FORMAT) return null;
-  const revoked: unknown = Reflect.get(state, 'revoked');
-  if (!Array.isArray(revoked)) return null;
+  const { format, revoked } = (jsonOrNull(text) ?? {}) as Record<string, unknown>;
+  if (format !== FORMAT || !Array.isArray(revoked)) return null;
   return revoked.filter(
     (entry): entry is [string, number] =>
       Array.isArray(entry) && typeof entry[0] === 'string' && typeof entry[1] === 'number',

@@ -6,7 +6,7 @@
 import type { Logger } from '../../log.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
-import { jsonText } from '../../util/values/json-text.ts';
+import { jsonOrNull, jsonText } from '../../util/values/json-text.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import { sentAtMs } from '../base/delivery-tag.ts';
@@ -85,7 +85,7 @@ export class RevokedStore {
     const nowMs = Date.now();
     return rows.flatMap(({ member, ageSeconds }) => {
       const atMs = nowMs - ageSeconds * 1000;
-      const fields = atMs >= sinceMs ? parseMember(member) : null;
+      const fields = atMs >= sinceMs ? jsonOrNull(member) : null;
       return isObjectNotArray(fields) ? [{ ...(fields as unknown as Terminate), atMs }] : [];
     });
   }
@@ -172,15 +172,6 @@ function stampMembersOf(stamps: Stamps): string[] {
 
 /** Returns the name and value in a member of `revoked-stamps`. */
 export function parseStamp(member: string): [string, unknown] | null {
-  const stamp = parseMember(member);
+  const stamp = jsonOrNull(member);
   return Array.isArray(stamp) && typeof stamp[0] === 'string' ? [stamp[0], stamp[1]] : null;
-}
-
-function parseMember(member: string): unknown {
-  try {
-    return JSON.parse(member);
-  } catch {
-    // Ignore a set member that is not JSON. Another program must have written it.
-    return null;
-  }
 }

@@ -13,28 +13,23 @@
  *     Broadcast there, because they do not declare its exchange and treat it as direct. Python workers never read that
  *     list.
  */
-import type { Logger } from '../../log.ts';
 import { markReturned, type Crashes } from '../../protocol/crashes.ts';
 import { decodeEnvelope } from '../../protocol/envelope.ts';
 import { setRedelivered } from '../../protocol/redelivery.ts';
-import type { RedisPort, SubscriberPort } from '../../redis/base/port.ts';
+import type { SubscriberPort } from '../../redis/base/port.ts';
 import type { FailedMessage, Holder } from '../base/holder.ts';
 import { Delivery } from '../holding/delivery.ts';
 import type { FanoutChannels } from '../base/fanout.ts';
-import type { BrokerKeys } from '../base/keys.ts';
 import { queueBindings, type QueueBinding, type QueueDeclaration } from '../routing/queue.ts';
 import { failedEntry } from '../holding/scripts.ts';
 import { setTimeout } from '../../util/async/timers.ts';
 import { DEAD_LETTER_BROADCAST } from './scripts.ts';
+import type { IntakeOptions } from './intake.ts';
 
-export interface FanoutConsumerOptions {
+export interface FanoutConsumerOptions extends Pick<IntakeOptions, 'redis' | 'keys' | 'logger' | 'maxMessageBytes'> {
   readonly queues: readonly QueueDeclaration[];
   readonly subscriber: SubscriberPort;
-  readonly redis: RedisPort;
-  readonly keys: BrokerKeys;
   readonly channels: FanoutChannels;
-  readonly logger: Logger;
-  readonly maxMessageBytes: number;
   readonly quarantineMaxLength: number;
   /** Passes received broadcasts to the worker. Must not throw. */
   readonly deliver: (deliveries: Delivery[]) => void;

@@ -20,7 +20,7 @@ export interface IdempotentCallsOptions {
   readonly keys: BrokerKeys;
   readonly logger: Logger;
   readonly instance: string;
-  /** Aborted when the connection is about to close. Calls are then no longer retried. */
+  /** Aborted when the connection is about to close. Calls are then no longer retried, and another worker recovers the messages. */
   readonly closed: AbortSignal;
 }
 

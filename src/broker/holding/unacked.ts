@@ -3,16 +3,14 @@
  * `unacked` hash. Each operation checks ownership first (lua/fence.lua), and resolves to false if another worker has
  * taken the message over. Acks made in the same event loop iteration are combined into one round trip, as are parks.
  */
-import type { Logger } from '../../log.ts';
 import { markReturned, type Crashes } from '../../protocol/crashes.ts';
 import { entryText, markRedelivered } from '../../protocol/redelivery.ts';
-import type { RedisPort } from '../../redis/base/port.ts';
 import type { TypedScript } from '../../redis/scripting/script.ts';
 import { Chunker } from '../../util/async/chunker.ts';
 import type { FailedMessage, Holder, RunRecord, Suspension } from '../base/holder.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import type { CallId } from '../base/once.ts';
-import { IdempotentCalls } from './idempotent-calls.ts';
+import { IdempotentCalls, type IdempotentCallsOptions } from './idempotent-calls.ts';
 import { ParkedBodies } from './parked-bodies.ts';
 import { toFirstList, unmarked, type EntryReader, type Rewrite } from './entries.ts';
 import {
@@ -32,14 +30,8 @@ import {
   type ValidatedHold,
 } from './scripts.ts';
 
-export interface UnackedOptions {
-  readonly redis: RedisPort;
-  readonly keys: BrokerKeys;
+export interface UnackedOptions extends IdempotentCallsOptions {
   readonly entries: EntryReader;
-  readonly logger: Logger;
-  readonly instance: string;
-  /** Stops retrying failed calls when aborted. Another worker then recovers the messages. */
-  readonly closed: AbortSignal;
   /** Approximate maximum length of the dead letter stream. */
   readonly quarantineMaxLength: number;
   /**

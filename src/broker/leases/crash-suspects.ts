@@ -7,6 +7,7 @@
  * the first formats).
  */
 import { addCrash, type ChangeCrashes } from '../../protocol/crashes.ts';
+import { jsonOrNull } from '../../util/values/json-text.ts';
 
 /** An isolation run: a task that is suspected of crashing workers runs while no other task may start. */
 export interface IsolationRun {
@@ -54,7 +55,9 @@ export function blame(
     const change: ChangeCrashes = (before) => ({ ...addCrash(before, instance, 1), decoding: true });
     return { isolatedField: decoding, changeOf: (field) => (field === decoding ? change : (before) => before) };
   }
-  const run = parseIsolationRun(json);
+  // Invalid JSON counts as no isolation run, because throwing would keep the dead worker's messages from being requeued.
+  const stored = jsonOrNull(json) as IsolationRun | null;
+  const run = Array.isArray(stored?.running) ? stored : null;
   // `suspects` is the number of tasks that share the blame for this crash, and 1 means that the task is certainly the
   // cause. Use 1 only if the task is known to have run alone. Otherwise use at least 2, even if the worker had a single
   // unacknowledged message, because tasks that were acknowledged before they started may have been running too.
@@ -64,15 +67,4 @@ export function blame(
     changeOf: (field) => (before) =>
       run === null || run.running.includes(field) ? addCrash(before, instance, suspects) : before,
   };
-}
-
-function parseIsolationRun(json = ''): IsolationRun | null {
-  try {
-    const run = JSON.parse(json) as IsolationRun | null;
-    return Array.isArray(run?.running) ? run : null;
-  } catch {
-    // The value is '' if no task was running in isolation. Treat invalid JSON the same way, because throwing would keep
-    // the dead worker's messages from being requeued.
-    return null;
-  }
 }

@@ -12,6 +12,7 @@ import { RedisReplyError } from '../../errors.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { SET_MEMBER_FIELD } from './scripts.ts';
+import { sentAtMs } from '../base/delivery-tag.ts';
 
 interface Server {
   readonly id: string;
@@ -132,7 +133,5 @@ function peerReturn({ at, leaseSeconds }: Renewal, peers: readonly Renewal[]): n
 
 /** Returns the time in an instance's id, a UUID of version 7, or NaN. */
 function createdAt(instance: string): number {
-  return /^[\da-f]{8}-[\da-f]{4}-7/u.test(instance)
-    ? Number.parseInt(instance.slice(0, 13).replace('-', ''), 16) / 1000
-    : Number.NaN;
+  return (sentAtMs(instance) ?? Number.NaN) / 1000;
 }

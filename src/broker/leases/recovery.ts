@@ -21,6 +21,7 @@ import { REQUEUE_INBOXES, REQUEUE_ASIDE, REQUEUE, DEAD_LETTER } from '../holding
 import { Leases } from './leases.ts';
 import { LEAVE } from './scripts.ts';
 import * as reply from '../../redis/scripting/reply.ts';
+import { jsonOrNull } from '../../util/values/json-text.ts';
 
 export interface RecoveryOptions {
   readonly redis: RedisPort;
@@ -187,14 +188,11 @@ function parseList(json: string | undefined): string[] {
   return parseArray(json).filter((item) => typeof item === 'string');
 }
 
+/**
+ * An invalid field counts as empty, so that the dead worker's messages in `unacked` are still requeued. Messages in its
+ * private lists, which the field may have named, can be recovered with `celeriac recover` (places/abandoned.ts).
+ */
 function parseArray(json: string | undefined): unknown[] {
-  try {
-    const list: unknown = JSON.parse(json ?? '[]');
-    return Array.isArray(list) ? list : [];
-  } catch {
-    // Treat an invalid JSON field in the dead worker's registration as empty, so that its messages in `unacked` are
-    // still requeued. Messages in its private lists, which this field may have named, can be recovered with `celeriac
-    // recover` (places/abandoned.ts).
-    return [];
-  }
+  const list = jsonOrNull(json);
+  return Array.isArray(list) ? list : [];
 }

@@ -16,6 +16,8 @@ import {
   type QueuedMessage,
 } from './place.ts';
 import { BROWSE_LIST, BROWSE_SET, BROWSE_WAIT_LIST, type BrowseRequest, type Position, type Size } from './scripts.ts';
+import { jsonOrNull } from '../../util/values/json-text.ts';
+import { listOf } from '../../util/values/objects.ts';
 
 /** The places in the order in which they are read. The lists come last, so that a long queue hides nothing else. */
 export const BROWSED_PLACES = ['held', 'parked', 'limited', 'queued'] as const;
@@ -93,15 +95,8 @@ export class Browser {
   }
 
   /** Yields the messages chunk by chunk. @throws InputError if the cursor is invalid. */
-  async *read({
-    queues,
-    otherQueues = false,
-    places,
-    waitLists,
-    containing = [],
-    includesUndecodable = false,
-    cursor,
-  }: BrowseOptions): AsyncGenerator<BrowsedChunk> {
+  async *read(options: BrowseOptions): AsyncGenerator<BrowsedChunk> {
+    const { queues, otherQueues = false, places, waitLists, containing = [], includesUndecodable, cursor } = options;
     const start = cursor === undefined ? null : parseCursor(cursor);
     const sources = (await (waitLists ? this.#waitLists(waitLists) : this.#sources(queues, places))).filter(
       ({ order }) => start === null || compare(order, start.order) >= 0,
@@ -112,11 +107,8 @@ export class Browser {
       const maxCount = source.place === 'queued' ? LIST_CHUNK : SET_CHUNK;
       let from: Position | null = start !== null && compare(source.order, start.order) === 0 ? start.position : START;
       while (from !== null) {
-        const { hits, scanned, end } = await this.#page(
-          source,
-          { from, maxCount, containing: lowered },
-          includesUndecodable,
-        );
+        const request: BrowseRequest = { from, maxCount, containing: lowered };
+        const { hits, scanned, end } = await this.#page(source, request, includesUndecodable);
         from = end;
         yield {
           hits: hits.filter(({ message }) => otherQueues || queues.includes(message.queue)),
@@ -231,16 +223,11 @@ function cursorOf({ order }: Source, { offset, anchor }: Position): string {
 
 function parseCursor(cursor: string): { order: Order; position: Position } {
   const isCount = (value: unknown): value is number => Number.isInteger(value) && Number(value) >>> 0 === value;
-  try {
-    const [place, queue, priority, offset, anchor] = JSON.parse(
-      Buffer.from(cursor, 'base64url').toString(),
-    ) as unknown[];
-    const hasTexts = typeof queue === 'string' && typeof anchor === 'string';
-    if (hasTexts && isCount(place) && isCount(priority) && isCount(offset))
-      return { order: [place, queue, priority], position: { offset, anchor } };
-  } catch {
-    // Reported below.
-  }
+  const fields = listOf(jsonOrNull(Buffer.from(cursor, 'base64url').toString()));
+  const [place, queue, priority, offset, anchor] = fields;
+  const hasTexts = typeof queue === 'string' && typeof anchor === 'string';
+  if (hasTexts && isCount(place) && isCount(priority) && isCount(offset))
+    return { order: [place, queue, priority], position: { offset, anchor } };
   const message = 'must be the cursor that an earlier page returned';
   throw new InputError(`the cursor is invalid: it ${message}`, [{ path: 'cursor', message }]);
 }

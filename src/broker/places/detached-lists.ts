@@ -7,6 +7,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import { isPlainObject } from '../../util/values/objects.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { CLAIM_PURGE, IDLE_PURGES, type DetachedList } from './scripts.ts';
+import { jsonOrNull } from '../../util/values/json-text.ts';
 
 export function newDetachedList(queue: string, app: string): DetachedList {
   const fields = { id: randomUUID(), queue, app, sinceMs: Date.now() };
@@ -33,10 +34,6 @@ export async function claimAbandonedList(
 
 /** A member that another program has written is skipped, so that it cannot make every purge fail. */
 function readMember(member: string): DetachedList[] {
-  try {
-    const fields: unknown = JSON.parse(member);
-    return isPlainObject(fields) ? [{ ...fields, member } as DetachedList] : [];
-  } catch {
-    return [];
-  }
+  const fields = jsonOrNull(member);
+  return isPlainObject(fields) ? [{ ...fields, member } as DetachedList] : [];
 }

@@ -2,6 +2,7 @@
 import type { RedisPort } from '../../redis/base/port.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { Leases, type Lease } from '../leases/leases.ts';
+import { jsonOrNull } from '../../util/values/json-text.ts';
 
 export interface Member extends Lease {
   /** The worker's node name. */
@@ -21,13 +22,7 @@ export async function readMembers(redis: RedisPort, keys: BrokerKeys): Promise<M
   return leases.map((lease, i) => {
     const [node, queues, lists, confirmed] = Array.isArray(records[i]) ? (records[i] as (string | null)[]) : [];
     const pauses = typeof confirmed === 'string' ? namesIn(confirmed) : null;
-    return {
-      ...lease,
-      node: node ?? lease.instance,
-      queues: namesIn(queues),
-      lists: namesIn(lists),
-      pauses,
-    };
+    return { ...lease, node: node ?? lease.instance, queues: namesIn(queues), lists: namesIn(lists), pauses };
   });
 }
 
@@ -43,10 +38,6 @@ export function createdAtMs({ instance }: Pick<Lease, 'instance'>): number {
 
 /** Parses a JSON array of names. Returns an empty array if the JSON is invalid. */
 function namesIn(json: string | null | undefined): string[] {
-  try {
-    const names: unknown = JSON.parse(json ?? '[]');
-    return Array.isArray(names) ? names.filter((name) => typeof name === 'string') : [];
-  } catch {
-    return [];
-  }
+  const names = jsonOrNull(json);
+  return Array.isArray(names) ? names.filter((name) => typeof name === 'string') : [];
 }

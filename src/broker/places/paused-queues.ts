@@ -4,6 +4,8 @@
 import type { RedisPort } from '../../redis/base/port.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import type { BrokerKeys } from '../base/keys.ts';
+import { jsonOrNull } from '../../util/values/json-text.ts';
+import * as reply from '../../redis/scripting/reply.ts';
 
 export interface QueuePause {
   /** Workers confirm a pause by this id, so that a confirmation of an earlier pause does not count. */
@@ -26,8 +28,8 @@ export class PausedQueues {
   }
 
   async all(): Promise<Map<string, QueuePause>> {
-    const pairs = (await this.#redis.command('HGETALL', this.#key)) as string[];
-    return new Map(pairs.flatMap((queue, i) => (i % 2 === 0 ? [[queue, readPause(pairs[i + 1] as string)]] : [])));
+    const pairs = reply.pairs(await this.#redis.command('HGETALL', this.#key));
+    return new Map(pairs.map(([queue, text]) => [queue, readPause(text)]));
   }
 
   async get(queue: string): Promise<QueuePause | null> {
@@ -55,12 +57,7 @@ export class PausedQueues {
 
 /** Parses a stored pause. A corrupt value gets default fields, so the queue stays paused. */
 function readPause(text: string): QueuePause {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    value = null;
-  }
+  const value = jsonOrNull(text);
   const { id, since, cancelled } = isObjectNotArray(value) ? value : ({} as Record<string, unknown>);
   return {
     id: typeof id === 'string' ? id : 'damaged',

@@ -47,13 +47,11 @@ const guardedScripts = new WeakMap<Script, Script>();
  * drops that key from KEYS. The added code is on the first line, so line numbers in errors do not change.
  */
 function guarded(script: Script): Script {
-  const known = guardedScripts.get(script) ?? {
+  return guardedScripts.getOrInsertComputed(script, () => ({
     name: script.name,
     maxDelayMs: script.maxDelayMs,
     lua: `table.remove(KEYS);${script.lua}`,
-  };
-  guardedScripts.set(script, known);
-  return known;
+  }));
 }
 
 function isNoScript(error: unknown): boolean {
@@ -115,7 +113,7 @@ class RedisConnection implements RedisPort {
   }
 
   async pipeline(commands: readonly RedisCommand[]): Promise<unknown[]> {
-    const sent = this.#corked(() => commands.map(([name, ...args]) => this.#send(name, args, 'text')));
+    const sent = this.together(() => commands.map(([name, ...args]) => this.#send(name, args, 'text')));
     return Promise.all(
       sent.map((reply) =>
         reply.catch((error: unknown) => {
@@ -137,10 +135,6 @@ class RedisConnection implements RedisPort {
         if (!mayBeSentAgain || !this.#resend || attemptsLeft === 0) throw this.#translate(error);
       }
     }
-  }
-
-  together<T>(send: () => T): T {
-    return this.#corked(send);
   }
 
   on<E extends keyof RedisEvents>(event: E, listener: RedisEvents[E]): void {
@@ -266,7 +260,7 @@ class RedisConnection implements RedisPort {
       ...commands.map(([name, ...args]) => new Command(name.toUpperCase(), args, TEXT)),
       exec,
     ];
-    const replies = this.#corked(() =>
+    const replies = this.together(() =>
       frame.map((command, index) => {
         command.inTransaction = true;
         command.pipelineIndex = index;
@@ -286,7 +280,7 @@ class RedisConnection implements RedisPort {
    * Corks the socket, so that all commands sent by `write` go out in a single write. While disconnected, they are
    * queued in order.
    */
-  #corked<T>(write: () => T): T {
+  together<T>(write: () => T): T {
     const stream = this.#link.isReady ? this.#link.client.stream : null;
     stream?.cork();
     try {

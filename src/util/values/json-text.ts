@@ -7,3 +7,12 @@ export function jsonText(value: unknown): string {
     | undefined;
   return text ?? '';
 }
+
+/** Parses stored JSON. Returns null if it is missing or invalid, as when another program has written the key. */
+export function jsonOrNull(text: string | null | undefined): unknown {
+  try {
+    return JSON.parse(text ?? 'null');
+  } catch {
+    return null;
+  }
+}

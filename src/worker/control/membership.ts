@@ -3,22 +3,18 @@
  * celery/worker/control.py, 5.7.0.
  */
 import type { EventDispatcher } from '../../events/dispatcher.ts';
-import type { Logger } from '../../log.ts';
 import { idToWrite } from '../../protocol/typed-ids.ts';
 import type { LamportClock } from '../../util/values/lamport-clock.ts';
 import { REQUESTED_HEARTBEAT_FREQ } from '../peers/heart.ts';
 import { readRevoked } from '../peers/mingle.ts';
 import { SOFTWARE } from '../peers/software.ts';
-import type { WorkerState } from '../request/state.ts';
 import { command, ok, ANY_KWARGS, type CommandTable } from './command.ts';
 import type { Revokes } from '../peers/revokes.ts';
+import type { Uses } from '../gates/components.ts';
 
-export interface MembershipPorts {
-  readonly nodename: string;
-  readonly state: WorkerState;
+export interface MembershipPorts extends Uses<'nodename' | 'state' | 'logger'> {
   readonly clock: LamportClock;
   readonly events: EventDispatcher;
-  readonly logger: Logger;
   readonly revokes: Pick<Revokes, 'learn'>;
   /** Takes part in an election. Does nothing if gossip is disabled. */
   readonly election: (id: unknown, topic: unknown, action: unknown) => void;

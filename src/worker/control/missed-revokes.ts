@@ -6,27 +6,23 @@
 import { constants } from 'node:os';
 import type { Terminate } from '../../broker/control/revoked-store.ts';
 import { isAddressed } from '../../client/control/pidbox.ts';
-import type { Logger } from '../../log.ts';
 import { idString } from '../../protocol/typed-ids.ts';
 import { jsonText } from '../../util/values/json-text.ts';
 import { listOf } from '../../util/values/objects.ts';
 import type { Revokes } from '../peers/revokes.ts';
 import type { Terminator } from '../pool/base/terminate.ts';
 import type { Request } from '../request/request.ts';
-import type { WorkerState } from '../request/state.ts';
 import type { CommandTable } from './command.ts';
+import type { Uses } from '../gates/components.ts';
 
-interface Ports {
-  readonly nodename: string;
+interface Ports extends Uses<'nodename' | 'state' | 'logger'> {
   /** The value of `control_exchange`. */
   readonly exchange: string;
   readonly commands: CommandTable;
   readonly requests: () => readonly Request[];
-  readonly state: WorkerState;
   readonly revokes: Revokes;
   readonly terminator: Terminator;
   readonly isCancelled: (request: Request) => Promise<boolean>;
-  readonly logger: Logger;
 }
 
 const { SIGTERM } = constants.signals;

@@ -2,16 +2,12 @@
  * Remote control commands that resize or restart the pool. Counterpart: pool_grow, pool_shrink, pool_restart and
  * autoscale of celery/worker/control.py, 5.6.3.
  */
-import type { Config } from '../../config/config.ts';
-import type { Logger } from '../../log.ts';
 import type { Autoscaler } from '../pool/base/autoscale.ts';
 import type { Pool } from '../pool/base/pool.ts';
 import { command, nok, ok, ANY_KWARGS, valueError, integerArgument, type CommandTable } from './command.ts';
+import type { Uses } from '../gates/components.ts';
 
-export interface PoolCommandPorts {
-  readonly pool: Pool;
-  readonly config: Config;
-  readonly logger: Logger;
+export interface PoolCommandPorts extends Uses<'pool' | 'config' | 'logger'> {
   /** Undefined unless the worker was started with --autoscale. */
   readonly autoscaler: Autoscaler | undefined;
 }

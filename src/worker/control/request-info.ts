@@ -7,17 +7,14 @@ import type { Request } from '../request/request.ts';
 
 /** @param safe - if true, the arguments are returned as repr strings, for monitoring tools. */
 export function requestInfo(request: Request, safe = false): Record<string, unknown> {
-  const { headers, args, kwargs } = request;
+  const { headers, args, kwargs, envelope, delivery, hostname } = request;
+  const shown = safe
+    ? { args: headers.argsrepr ?? pyRepr(args), kwargs: headers.kwargsrepr ?? pyRepr(kwargs) }
+    : request;
   return {
-    id: idToWrite(request.id),
-    name: request.name,
-    args: safe ? (headers.argsrepr ?? pyRepr(args)) : args,
-    kwargs: safe ? (headers.kwargsrepr ?? pyRepr(kwargs)) : kwargs,
-    type: headers.task,
-    hostname: request.hostname,
+    ...waitingInfo(headers, shown, { envelope, queue: delivery.queue }, hostname),
     time_start: request.startedAt,
     acknowledged: request.isAcknowledged,
-    delivery_info: deliveryInfo(request.envelope, request.delivery.queue),
     worker_pid: request.workerPid,
   };
 }
@@ -29,6 +26,9 @@ export function waitingInfo(
   { envelope, queue }: { readonly envelope: OpenedEnvelope; readonly queue: string },
   hostname: string,
 ): Record<string, unknown> {
+  const { exchange, routingKey, redelivered } = deliveryInfoOf(envelope, queue);
+  // The priority is reported exactly as it was sent, so it may be a string.
+  const priority = envelope.properties['priority'] ?? null;
   return {
     id: idToWrite(headers.id),
     name: headers.shadow ?? headers.task,
@@ -38,13 +38,7 @@ export function waitingInfo(
     hostname,
     time_start: null,
     acknowledged: false,
-    delivery_info: deliveryInfo(envelope, queue),
+    delivery_info: { exchange, routing_key: routingKey, priority, redelivered },
     worker_pid: null,
   };
-}
-
-/** Builds `delivery_info`. The priority is reported exactly as it was sent, so it may be a string. */
-function deliveryInfo(envelope: OpenedEnvelope, queue: string): Record<string, unknown> {
-  const { exchange, routingKey, redelivered } = deliveryInfoOf(envelope, queue);
-  return { exchange, routing_key: routingKey, priority: envelope.properties['priority'] ?? null, redelivered };
 }

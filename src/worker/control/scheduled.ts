@@ -9,16 +9,10 @@ import type { Channel } from '../../broker/channel.ts';
 import { readScheduled, reporterOf } from '../../broker/holding/parked-share.ts';
 import type { DeferredPlace } from '../../broker/places/place.ts';
 import type { Places } from '../../broker/places/places.ts';
-import { decodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
-import {
-  isTaskMessage,
-  liftProtocol1,
-  isProtocol1Body,
-  readHeaders,
-  readTaskBody,
-} from '../../protocol/task-message.ts';
 import { toAwareIsoString } from '../../protocol/values/iso8601.ts';
 import { waitingInfo } from './request-info.ts';
+import { readWholeMessage } from '../../protocol/read-message.ts';
+import type { ReadBodyOptions } from '../../protocol/envelope.ts';
 
 /** The priority that Celery's timer reports for scheduled tasks. It has no effect with Redis. */
 const PRIORITY = 6;
@@ -48,7 +42,7 @@ export interface DeferredTasksPorts {
   readonly keys: BrokerKeys;
   readonly places: Places;
   readonly nodename: string;
-  readonly bodyOf: (envelope: Envelope) => unknown;
+  readonly decoding: ReadBodyOptions;
 }
 
 export class DeferredTasks {
@@ -113,17 +107,10 @@ export class DeferredTasks {
  */
 async function scheduledInfo(
   { queue, raw }: { readonly queue: string; readonly raw: string },
-  { bodyOf, nodename }: DeferredTasksPorts,
+  { decoding, nodename }: DeferredTasksPorts,
 ): Promise<ScheduledInfo | null> {
   try {
-    const envelope = decodeEnvelope(raw);
-    const decoded = await bodyOf(envelope);
-    const { headers, body } = isTaskMessage(envelope)
-      ? {
-          headers: readHeaders(envelope),
-          body: isProtocol1Body(decoded, envelope) ? liftProtocol1(envelope, decoded).body : readTaskBody(decoded),
-        }
-      : liftProtocol1(envelope, decoded);
+    const { envelope, headers, body } = await readWholeMessage(raw, decoding);
     const request = waitingInfo(headers, body, { envelope, queue }, nodename);
     return { id: headers.id, reply: { eta: toAwareIsoString(headers.eta), priority: PRIORITY, request } };
   } catch {

@@ -10,23 +10,16 @@ import { OBSTACLE_ATTRIBUTE, type Obstacle } from '../../client/control/obstacle
 import { relationTo } from '../../canvas/unsent-ids.ts';
 import type { ErrorKind } from '../../tasks/outcome/failure.ts';
 import type { Transit } from '../consumer/transit.ts';
-import type { RateLimits } from '../gates/rate-limits.ts';
-import type { Pool } from '../pool/base/pool.ts';
 import type { Request } from '../request/request.ts';
-import type { WorkerState } from '../request/state.ts';
 import type { TaskType } from '../request/task-type.ts';
 import { command, isTruthy, ANY_KWARGS, type CommandTable } from './command.ts';
 import { itemsOf, keysOf } from './python-types.ts';
 import { requestInfo } from './request-info.ts';
 import type { DeferredTasks } from './scheduled.ts';
 import { isBuiltinTask } from '../../protocol/builtin-tasks.ts';
+import type { Uses } from '../gates/components.ts';
 
-export interface TaskCommandPorts {
-  readonly state: WorkerState;
-  readonly rateLimits: RateLimits;
-  readonly pool: Pool;
-  readonly types: ReadonlyMap<string, TaskType>;
-  readonly config: Config;
+export interface TaskCommandPorts extends Uses<'state' | 'rateLimits' | 'pool' | 'types' | 'config'> {
   readonly deferred: DeferredTasks;
   readonly transit: Pick<Transit, 'catchUp'>;
 }

@@ -8,13 +8,14 @@
  *   /metrics  Prometheus text format; the previous response if the worker is too busy to produce a new one in time
  */
 import { readlinkSync } from 'node:fs';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer, type RequestListener, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { constants, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
 import { BEAT, CONSUMING, type ProbeCommand, type ProbeReport, type ProbeThreadData } from './protocol.ts';
-import { setInterval, setTimeout } from '../../util/async/timers.ts';
+import { setInterval } from '../../util/async/timers.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
+import { withTimeout } from '../../util/async/with-timeout.ts';
 
 /** How long to wait for the worker's main thread to produce the metrics. */
 const METRICS_TIMEOUT_MS = 2000;
@@ -27,15 +28,12 @@ let limit = Atomics.load(blockLimit, 0);
 let beatAt = performance.now();
 let watchedAt = performance.now();
 let metrics: { readonly text: string; readonly contentType: string } | undefined;
-let waiting: (() => void)[] = [];
+/** The question to the worker's main thread that is under way. Concurrent HTTP requests share it. */
+let asking: Promise<void> | undefined;
+let onMetrics: (() => void) | undefined;
 let warning: string | undefined;
 
 const report = (what: ProbeReport): void => parentPort?.postMessage(what);
-
-/** Returns the seconds since the worker's event loop last incremented its heartbeat counter. */
-function blockedSeconds(): number {
-  return (performance.now() - beatAt) / 1000;
-}
 
 function watch(): void {
   const now = performance.now();
@@ -52,7 +50,7 @@ function watch(): void {
 }
 
 function livez(): [status: number, text: string] {
-  const blocked = blockedSeconds();
+  const blocked = (performance.now() - beatAt) / 1000;
   return blocked <= limit ? [200, 'ok'] : [503, `the event loop has been blocked for ${Math.round(blocked)} s`];
 }
 
@@ -60,21 +58,13 @@ function readyz(): [status: number, text: string] {
   return Atomics.load(shared, CONSUMING) === 1 ? [200, warning ?? 'ok'] : [503, 'the worker does not consume'];
 }
 
+function askForMetrics(): Promise<void> {
+  report({ kind: 'metrics' });
+  return withTimeout(METRICS_TIMEOUT_MS, new Promise<void>((resolve) => (onMetrics = resolve)));
+}
+
 async function serveMetrics(response: ServerResponse): Promise<void> {
-  await new Promise<void>((resolve) => {
-    const timer = setTimeout(() => {
-      // The main thread has not sent the metrics in time. It is asked only when `waiting` goes from empty to one
-      // request, so empty the list, or later HTTP requests would never ask it again.
-      waiting = [];
-      resolve();
-    }, METRICS_TIMEOUT_MS);
-    waiting.push(() => {
-      clearTimeout(timer);
-      resolve();
-    });
-    // Only the first waiting HTTP request asks the worker's main thread for the metrics. The others share its reply.
-    if (waiting.length === 1) report({ kind: 'metrics' });
-  });
+  await (asking ??= askForMetrics().finally(() => (asking = undefined)));
   if (metrics === undefined) respond(response, 503, 'the worker is too busy to report its metrics');
   else respond(response, 200, metrics.text, metrics.contentType);
 }
@@ -84,10 +74,7 @@ function respond(response: ServerResponse, status: number, text: string, type = 
   response.end(type.startsWith('text/plain; charset') ? `${text}\n` : text);
 }
 
-function handler(
-  hasHealth: boolean,
-  hasMetrics: boolean,
-): (request: IncomingMessage, response: ServerResponse) => void {
+function handler(hasHealth: boolean, hasMetrics: boolean): RequestListener {
   return (request, response) => {
     const path = (request.url ?? '').split('?')[0];
     if (request.method !== 'GET' && request.method !== 'HEAD') respond(response, 405, 'only GET and HEAD');
@@ -132,9 +119,7 @@ async function start(): Promise<void> {
 parentPort?.on('message', (command: ProbeCommand) => {
   if (command.kind === 'metrics') {
     metrics = command;
-    const resolves = waiting;
-    waiting = [];
-    for (const resolve of resolves) resolve();
+    onMetrics?.();
   } else warning = command.text;
 });
 
