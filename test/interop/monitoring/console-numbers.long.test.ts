@@ -125,6 +125,20 @@ async function listedIn(page: Page): Promise<number> {
     await until('the dead letter', async () => (await app.deadLetters.list()).length === 1);
   }
 
+  // This test is the first, because the recording must not have reached the start of the axis.
+  test('a point of a chart from before the recording says that the history does not reach it', async () => {
+    const { page } = operator;
+    await operator.open();
+    const plot = page.locator('.card', { hasText: 'Tasks per minute' }).locator('.plot');
+    await plot.getByRole('link').click({ position: { x: 54, y: 80 } });
+    await page.waitForURL(/until=/u);
+    await operator.moveAway();
+    const since = Date.parse(new URLSearchParams(page.url().split('?')[1]).get('since') ?? '');
+    // The axis has its minimum of six minutes, because the rest of the hour has no data.
+    expect([Math.round((Date.now() - since) / 60_000 / 3), await listedIn(page)]).toEqual([2, 0]);
+    await operator.sees('The history does not reach back to this interval');
+  });
+
   test.each<[view: string, numbers: number[]]>([
     ['', [55, 4, 1, 3, 17, 2, 5, 2, 1, 1, 7, 6, 3, 60, 5]],
     ['queues', [55, 4, 2, 1, 1, 1, 2, 1, 1, 1, 3, 1, 1]],
@@ -242,13 +256,6 @@ async function listedIn(page: Page): Promise<number> {
     await page.mouse.down();
     await page.mouse.up();
     expect((await opened()).at(-1)).toBe(Number(/counted=(\d+)/u.exec(page.url())?.[1]));
-
-    await operator.open();
-    await plot.getByRole('link').click({ position: { x: 54, y: 80 } });
-    const [, since, , listed] = await opened();
-    // The axis has its minimum of six minutes, because the rest of the hour has no data.
-    expect([Math.round((Date.now() - Number(since)) / 60_000 / 3), listed]).toEqual([2, 0]);
-    await operator.sees('The history does not reach back to this interval');
   });
 
   test('opening a past point of the queue depth chart explains that its tasks cannot be listed', async () => {
