@@ -2,7 +2,6 @@
  * Hash-based routing. The view and its filters are stored in the URL fragment, such as `#/tasks/ID?state=failure`, so
  * the console works under any path prefix.
  */
-import { tryOr } from '../util/values/try-or.ts';
 import { query } from './api.ts';
 import { Store } from './store.ts';
 
@@ -29,7 +28,15 @@ function read(): Route {
   const params: Record<string, string | undefined> = Object.fromEntries(new URLSearchParams(search));
   if (isHistory(view, id) && search === '') params['since'] = DEFAULT_PERIOD;
   if (params['since'] === ANY_TIME) params['since'] = undefined;
-  return { view, id: tryOr(() => decodeURIComponent(id), id), params };
+  return { view, id: safeDecode(id), params };
+}
+
+function safeDecode(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
 }
 
 export const route = new Store(read());

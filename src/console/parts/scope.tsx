@@ -1,5 +1,4 @@
 /** Shows a task's scope, which is its values for `celeriac_scope_headers`, and lets an operator enter one. */
-import { tryOr } from '../../util/values/try-or.ts';
 import type { Task } from '../documents.ts';
 import type { Values } from './action.tsx';
 
@@ -48,6 +47,10 @@ export function enteredScope(values: Values): Record<string, unknown> | undefine
 
 /** Reads JSON only if nothing is lost, so that ids such as `1e3` or one of 20 digits stay as they were typed. */
 function valueOf(text: string): unknown {
-  const value = tryOr(() => JSON.parse(text) as unknown, text);
-  return JSON.stringify(value) === text ? value : text;
+  try {
+    const value: unknown = JSON.parse(text);
+    return JSON.stringify(value) === text ? value : text;
+  } catch {
+    return text;
+  }
 }

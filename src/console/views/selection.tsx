@@ -1,5 +1,4 @@
 /** Lists the tasks whose ids are in the address. A number links here if no filter selects exactly its tasks. */
-import { tryOr } from '../../util/values/try-or.ts';
 import { useApi } from '../api.ts';
 import type { Api } from '../documents.ts';
 import { pluralize } from '../format.ts';
@@ -62,5 +61,9 @@ function Unrecorded({ ids }: { ids: readonly string[] }) {
 }
 
 function parseIds(text = ''): string[] {
-  return tryOr(() => [...new Set((JSON.parse(text) as unknown[]).filter((id) => typeof id === 'string'))], []);
+  try {
+    return [...new Set((JSON.parse(text) as unknown[]).filter((id) => typeof id === 'string'))];
+  } catch {
+    return [];
+  }
 }
