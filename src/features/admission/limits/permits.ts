@@ -73,8 +73,6 @@ export class Permits implements OwnedResources {
   readonly #inUse = new Set<string>();
   /** IDs of the last permits that were released as stale. The message of one may still be on its way to the gate. */
   readonly #stale = new LimitedSet(MAX_STALE, Infinity, () => 0);
-  /** When each permit from a wait list was polled for, because the reply may wait for the event loop too. */
-  readonly polledAt = new Map<string, number>();
   #offer: Offer | undefined;
 
   constructor(options: PermitsOptions) {
@@ -123,10 +121,10 @@ export class Permits implements OwnedResources {
     return restoration;
   }
 
-  /** Postpones the next permit of the last of these limit keys that has a rate (lua/postpone-rate.lua). */
-  postpone(limitKeys: readonly string[], seconds: number, isAge = false): Promise<number[]> {
+  /** Postpones the next permit of the last of these limit keys that has a rate. Returns false if none has one. */
+  postpone(limitKeys: readonly string[], seconds: number): Promise<boolean> {
     const { redis, settings, calls } = this.#options;
-    return calls.retry('postpone a limit', () => POSTPONE_RATE.run(redis, settings.keys, limitKeys, seconds, isAge));
+    return calls.retry('postpone a limit', () => POSTPONE_RATE.run(redis, settings.keys, limitKeys, seconds));
   }
 
   release(permit: string, use: PermitUsage, done?: () => void): void {
@@ -211,7 +209,6 @@ export class Permits implements OwnedResources {
    * never holds up a release.
    */
   async #releaseChunk(chunk: readonly PendingRelease[]): Promise<void> {
-    for (const { permit } of chunk) this.polledAt.delete(permit);
     const { channel, requestPoll } = this.#options;
     const { instance } = channel;
     const isOffered = ({ permit, mayHandOn }: PendingRelease): boolean =>

@@ -23,8 +23,6 @@ export interface Rule {
   readonly onBadKey: LimitOptions['onBadKey'];
   readonly limitsConcurrency: boolean;
   readonly keepsOrder: boolean;
-  /** How long after its permit a task may start. Infinity without a rate. */
-  readonly maxAgeMs: number;
 }
 
 /**
@@ -67,7 +65,7 @@ export function limitKeyOf({ name, onBadKey }: Rule, key: string | BadKey | unde
 
 function ruleOf(
   name: string,
-  options: Pick<LimitOptions, 'concurrency' | 'keepOrder' | 'rate' | 'strictRate'> & {
+  options: Pick<LimitOptions, 'concurrency' | 'keepOrder'> & {
     readonly by?: KeyNames;
     readonly onBadKey?: LimitOptions['onBadKey'] | undefined;
   },
@@ -79,6 +77,5 @@ function ruleOf(
     onBadKey: options.onBadKey,
     limitsConcurrency: options.concurrency !== undefined,
     keepsOrder: options.keepOrder === true,
-    maxAgeMs: options.rate === undefined ? Infinity : options.strictRate === true ? 20 : 100,
   };
 }

@@ -175,11 +175,11 @@ export const RESTORE_PERMIT = defineScript({
 
 export const POSTPONE_RATE = defineScript({
   file: 'features/admission/limits/lua/postpone-rate.lua',
-  call: (keys: BrokerKeys, limitKeys: readonly string[], seconds: number, isAge = false) => ({
+  call: (keys: BrokerKeys, limitKeys: readonly string[], seconds: number) => ({
     keys: [admissionKeys.limits(keys)],
-    args: [keys.own, seconds, isAge ? '1' : '', ...limitKeys],
+    args: [keys.own, seconds, ...limitKeys],
   }),
-  reply: reply.list(reply.decimal),
+  reply: reply.flag,
 });
 
 export const START_WAITING = defineScript({

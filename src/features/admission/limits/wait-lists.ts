@@ -228,7 +228,7 @@ export class WaitLists implements WaitListSource {
     // Clear the time of the next poll before the script runs, not after it. If another worker announces free capacity
     // meanwhile, `poll` sets the time to 0 (poll now), and clearing it afterwards would lose that request.
     this.#dueAt = Infinity;
-    const [displaced, polledAt] = [this.#displaced, Date.now()];
+    const displaced = this.#displaced;
     const worker = {
       instance,
       maxCount,
@@ -268,7 +268,6 @@ export class WaitLists implements WaitListSource {
     this.#displaced -= pauseMs <= 1 && taken.length > 0 ? Math.min(taken.length, displaced) : displaced;
     this.#dueAt = this.#displaced > 0 ? 0 : Math.min(this.#dueAt, Date.now() + Math.max(nextMs, MIN_POLL_MS));
     if (started.length === 0) declined();
-    for (const { permit } of taken) if (permit) this.permits.polledAt.set(permitId(instance, permit), polledAt);
     return taken.map(({ number, field, permit, entry }) => ({
       queue: queueOf(number),
       field,

@@ -55,10 +55,6 @@ export class Admission implements WorkerFeature, Resources {
     return this.limits?.losesTurn(request) === true ? 'it would lose its turn at a limit without keepOrder' : undefined;
   }
 
-  pace(request: Request): Promise<unknown> | undefined {
-    return this.limits?.pace(request);
-  }
-
   mayEnd(request: Request): GateResult {
     return this.debounce.mayEnd(request);
   }

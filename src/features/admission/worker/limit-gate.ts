@@ -27,7 +27,6 @@ import { LATER, type GateResult } from '../../../worker/request/gate-result.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import { WorkerShutdownError } from '../../../errors.ts';
-import { sleep } from '../../../util/async/sleep.ts';
 import { withPassedHeaders } from '../../../tasks/context/passed-headers.ts';
 
 export type LimitPorts = Pick<
@@ -44,8 +43,6 @@ export class LimitGate {
   readonly #rules = new Map<TaskDefinition, Map<string, readonly Rule[]>>();
   /** Names of the tasks for which a missing key has already been logged. */
   readonly #warned = new Set<string>();
-  /** By the limit keys of its rates: the start of the last task that waits in `pace`. */
-  readonly #late = new Map<string, Promise<unknown>>();
 
   constructor(parts: LimitPorts, waitLists: WaitLists, queueLimits: ReadonlyMap<string, QueueLimitOptions>) {
     this.#parts = parts;
@@ -139,32 +136,10 @@ export class LimitGate {
     );
   }
 
-  /** Makes a task whose permit has gone stale wait in its slot for a new start of its rates (limits/README.md, "Time"). */
-  pace(request: Request): Promise<unknown> | undefined {
-    const { permits } = this.waitLists;
-    const rules = this.#rulesOf(request).filter(({ maxAgeMs }) => maxAgeMs < Infinity);
-    const keys = this.#readKeys(request, rules);
-    if (keys instanceof Error || keys.limitKeys.length === 0) return undefined;
-    const ageMs = Date.now() - (permits.polledAt.get(request.delivery.permit ?? '') ?? request.createdAtMs);
-    const name = keys.limitKeys.join();
-    const ahead = this.#late.get(name);
-    if (rules.every(({ maxAgeMs }) => ageMs <= maxAgeMs) && !(ahead && this.#keepsOrder(request))) return undefined;
-    const waits = keys.limitKeys.map(async (limitKey) => {
-      const [wait = 0, interval = 0] = await permits.postpone([limitKey], ageMs / 1000, true);
-      // The caps keep a slow or postponed rate from holding the slot for long. 20 ms allow for coarse timers.
-      const gapMs = Math.min(interval, 1) * 1000 - 20;
-      const spaced = gapMs > 0 ? ahead?.then(() => sleep(gapMs)) : ahead;
-      await Promise.all([spaced, wait > 0 ? sleep(Math.min(wait, 10) * 1000) : undefined]);
-    });
-    const turn = Promise.allSettled(waits);
-    this.#late.set(name, turn);
-    return turn.then(() => this.#late.get(name) === turn && this.#late.delete(name));
-  }
-
   /** Postpones the rate limit of the request's task, or else of its queue. Returns false if neither applies to it. */
   async postpone(request: Request, seconds: number): Promise<boolean> {
     const keys = this.#readKeys(request, this.#rulesOf(request));
-    return !(keys instanceof Error) && (await this.waitLists.permits.postpone(keys.limitKeys, seconds)).length > 0;
+    return !(keys instanceof Error) && this.waitLists.permits.postpone(keys.limitKeys, seconds);
   }
 
   left(request: Request): void {

@@ -40,7 +40,7 @@ export interface Pool {
    * Returns a promise that resolves when the next handler may start without starving the event loop, or undefined if it
    * may start now.
    */
-  turn?(): Promise<unknown> | undefined;
+  turn?(hasPermit: boolean): Promise<unknown> | undefined;
   /** Runs an accepted request and returns its outcome. Never rejects, even if the task throws or crashes. */
   run(request: Request): Promise<Outcome>;
   /**

@@ -2,6 +2,9 @@
  * Yields to the event loop between CPU-bound handlers. A free slot is refilled in the same loop iteration, so a hundred
  * short handlers would otherwise run back to back. No results could be written during that time, and they would pile up
  * in memory.
+ *
+ * Tasks with a permit take turns with the others, instead of waiting behind them all. Otherwise the permits of a rate, which Redis
+ * grants one interval apart, would collect here, and their tasks would start together.
  */
 import type { Clock } from '../../../util/async/clock.ts';
 
@@ -13,7 +16,9 @@ export class LoopYield {
   readonly #clock: Clock;
   #blockSince = -Infinity;
   #endedAt = -Infinity;
-  #waiting: (() => void)[] = [];
+  readonly #permitted: (() => void)[] = [];
+  readonly #others: (() => void)[] = [];
+  #isTurnOfPermitted = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -22,16 +27,21 @@ export class LoopYield {
   /**
    * Returns undefined if the next handler may start now. Otherwise returns a promise that resolves when it may start.
    */
-  wait(): Promise<true> | undefined {
-    if (this.#waiting.length === 0 && !this.#isBlockLong()) return undefined;
-    return new Promise((resolve) => {
-      if (this.#waiting.push(() => resolve(true)) === 1) setImmediate(() => this.#resume());
-    });
+  wait(hasPermit: boolean): Promise<true> | undefined {
+    if (this.#isEmpty) {
+      if (!this.#isBlockLong()) return undefined;
+      setImmediate(() => this.#resume());
+    }
+    return new Promise((resolve) => void (hasPermit ? this.#permitted : this.#others).push(() => resolve(true)));
   }
 
   /** Called when a handler reaches its first await or returns. */
   stepped(): void {
     this.#endedAt = this.#clock.now();
+  }
+
+  get #isEmpty(): boolean {
+    return this.#permitted.length === 0 && this.#others.length === 0;
   }
 
   #isBlockLong(): boolean {
@@ -46,8 +56,9 @@ export class LoopYield {
   }
 
   #next(): void {
-    this.#waiting.shift()?.();
-    if (this.#waiting.length === 0) return;
+    this.#isTurnOfPermitted = this.#permitted.length > 0 && (!this.#isTurnOfPermitted || this.#others.length === 0);
+    (this.#isTurnOfPermitted ? this.#permitted : this.#others).shift()?.();
+    if (this.#isEmpty) return;
     // The call above lets one waiting handler start. Decide about the next one in a microtask, which runs after that
     // handler has reached its first await, so that the time for which it blocked the event loop is counted.
     queueMicrotask(() => {

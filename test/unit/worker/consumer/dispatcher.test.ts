@@ -30,9 +30,9 @@ function stagesWith({
   return {
     gates: { pending: 0 },
     acceptance: { accept },
-    ownership: { beforeOutcome: () => undefined, check: () => true },
+    ownership: { beforeOutcome: () => undefined },
     settlement: { settle },
-    features: { left: () => undefined, trackerOf: () => undefined, with: () => [] },
+    features: { left: () => undefined, trackerOf: () => undefined },
   };
 }
 

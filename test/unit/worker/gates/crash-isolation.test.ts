@@ -50,11 +50,11 @@ function start(given: Partial<CrashIsolationOptions> = {}): void {
     }),
     prefetchMultiplier: 4,
     stages: {
-      ownership: { beforeOutcome: () => undefined, check: () => true },
+      ownership: { beforeOutcome: () => undefined },
       gates: { pending: 0 },
       acceptance: { accept: (request) => active.add(request).has(request) },
       settlement: { settle: async (request) => void running.delete(request.name) },
-      features: { left: (request) => active.delete(request), trackerOf: () => undefined, with: () => [] },
+      features: { left: (request) => active.delete(request), trackerOf: () => undefined },
     },
     started: () => undefined,
     failed: (_request, error) => {

@@ -1,8 +1,8 @@
 -- Postpones the next permit of the last given limit key that has a rate. Its wait lists are rescheduled when a worker
 -- next checks them. A repeat after a lost reply counts the seconds anew.
 --
--- KEYS  1 limits    ARGV  1 prefix, 2 seconds, 3 '1' if these are the age of a stale permit, 4... limit keys
--- A stale permit reserves the next start. Returns { seconds until that, seconds postponed }, or {} if no limit has a rate.
+-- KEYS  1 limits    ARGV  1 prefix, 2 seconds, 3... limit keys
+-- Returns 1, or 0 if none of the limits has a rate.
 
 --- @include "features/admission/limits/lua/ledger.lua"
 --- @include "redis/lua/full-memory.lua"
@@ -19,20 +19,12 @@ local function list_as_postponed(limit_key, ends)
 end
 
 allow_when_full(KEYS[1])
-for i = #ARGV, 4, -1 do
-  local counter, wait, seconds = counter_of(ledger, ARGV[i]), 0, tonumber(ARGV[2])
-  if counter.limit.interval then
-    if ARGV[3] == '1' then
-      local left = math.max(counter.due, counter.peak - counter.limit.tolerance, ledger.now) - ledger.now
-      -- If the next start is only about one interval after the stale permit, no task has got a permit since.
-      wait = seconds + left > 1.3 * counter.limit.interval and left or 0
-      seconds = counter.limit.interval * counter.limit.peak_ratio
-    else
-      list_as_postponed(ARGV[i], ledger.now + seconds)
-    end
-    postpone_start(ledger, ARGV[i], wait + seconds)
+for i = #ARGV, 3, -1 do
+  if counter_of(ledger, ARGV[i]).limit.interval then
+    postpone_start(ledger, ARGV[i], tonumber(ARGV[2]))
     write_counters(ledger)
-    return { tostring(wait), tostring(seconds) }
+    list_as_postponed(ARGV[i], ledger.now + tonumber(ARGV[2]))
+    return 1
   end
 end
-return {}
+return 0

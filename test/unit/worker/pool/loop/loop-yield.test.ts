@@ -11,8 +11,8 @@ import { makeRequest } from '../../requests.ts';
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** Starts a request the way the dispatcher does. */
-async function start(pool: AsyncPool, request: Request): Promise<Outcome> {
-  const wait = pool.turn();
+async function start(pool: AsyncPool, request: Request, hasPermit = false): Promise<Outcome> {
+  const wait = pool.turn(hasPermit);
   if (wait !== undefined) await wait;
   return pool.run(request);
 }
@@ -49,6 +49,12 @@ test('the pool yields to the event loop between long CPU-bound handlers', async 
   await turn();
   expect(begun).toEqual([0, 1, 2, 3, 4]);
   expect(await Promise.all(runs)).toMatchObject(requests.map((_, value) => ({ kind: 'success', value })));
+});
+
+test('tasks with a permit take turns with the others, and each kind keeps its order', async () => {
+  const { pool, begun, requests } = computing(12, 12, 12, 12, 12, 12, 12);
+  await Promise.all(requests.map((request, i) => start(pool, request, i >= 3)));
+  expect(begun).toEqual([0, 3, 1, 4, 2, 5, 6]);
 });
 
 test('the pool starts short handlers without yielding', () => {
