@@ -29,6 +29,8 @@ import { batches } from '../features/batches/feature.ts';
 import { defineBatch } from '../features/batches/define.ts';
 import type { DefineBatch } from '../features/batches/typing.ts';
 import { checkFilter } from '../util/values/filter.ts';
+import { Flags } from '../features/history/flags.ts';
+import { HistoryKeys } from '../features/history/keys.ts';
 
 /**
  * The features that take part in sending and in the runs of tasks. A worker uses this list and not its app's, because
@@ -197,11 +199,14 @@ export class Celeriac extends CoreApp {
 /** Returns the parts of an app that the operations use. */
 export function operationsPortsOf(app: Celeriac): OperationsPorts {
   const { redis, settings } = app[appParts].broker();
+  const historyKeys = new HistoryKeys(settings.keys);
   return {
     appName: app.name,
     config: app.config,
     redis,
     settings,
+    historyKeys,
+    flags: new Flags(redis, historyKeys),
     tasks: app.registry,
     queueNames: app.queues.select({ nodename: '' }).map(({ name }) => name),
     logger: app.logger,

@@ -188,7 +188,6 @@ export function isOver({ status, latest }: Job): boolean {
   return FINAL_STATUSES.has(status === 'failed' ? latest.status : status);
 }
 
-/** Returns the entry that represents a job in the job index. */
 export function indexEntryOf(job: Job): IndexEntry {
   const { jobId: id, jobType, userId, taskName } = job;
   // If the job's worker died, `job.status` is `failed`, but that is only derived on reading and is not stored in Redis

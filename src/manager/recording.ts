@@ -24,9 +24,10 @@ export function startRecording(
 ): () => Promise<void> {
   const { config, logger } = app;
   const places = brokerSettings(config, 'write');
+  const keys = new HistoryKeys(places.keys);
   const recorder = new Recorder({
     redis: app.broker,
-    keys: new HistoryKeys(places.keys),
+    keys,
     places,
     bounds: {
       seconds: config.celeriacHistoryMaxAge,
@@ -51,7 +52,7 @@ export function startRecording(
 
   const stopping = new AbortController();
   const openHistory = () => ({
-    refresh: historyRefresher(app, new HistoryKeys(places.keys), stopping.signal),
+    refresh: historyRefresher(app, keys, stopping.signal),
     watcher: new Watcher({
       ...app.history.watchPorts(stopping.signal),
       openReceiver: (onEvent, onListening) =>

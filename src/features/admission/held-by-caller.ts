@@ -7,7 +7,7 @@ import type { TaskDefinition } from '../../tasks/task.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { admissionKeys } from './keys.ts';
 import { permitHolders } from './limits/holders.ts';
-import { parseStoredConfig, splitLimitKey } from './limits/limit-config.ts';
+import { splitLimitKey, readLimitConfig } from './limits/limit-config.ts';
 import { readQueueLimits } from './limits/options.ts';
 import { limitKeyOf, rulesOf } from './limits/rules.ts';
 import { uniqueReader } from './unique/key.ts';
@@ -61,7 +61,7 @@ async function heldPermit(app: CoreApp, id: string, parent: KeyedCall, child: Ke
   if (kept === undefined || !limitsOf(app, child).some(({ limitKey }) => limitKey === kept)) return undefined;
   const { redis, settings } = app[appParts].broker();
   const { name } = splitLimitKey(kept);
-  const { concurrency } = parseStoredConfig(await redis.command('HGET', admissionKeys.limits(settings.keys), name));
+  const { concurrency } = (await readLimitConfig(redis, settings.keys, name)) ?? {};
   const holders = concurrency === 1 ? (await permitHolders(redis, settings.keys)).get(kept) : undefined;
   return holders?.some(({ taskId }) => taskId === id) === true
     ? `only permit of the keepOrder limit "${decodeURIComponent(name)}"`

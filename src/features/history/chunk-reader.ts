@@ -1,6 +1,5 @@
-/** Reads a stream of chunks, each entry once. */
+/** Reads a stream of compressed chunks, each entry once. A chunk is the value of an entry's last field. */
 import type { RedisPort } from '../../redis/base/port.ts';
-import { decodeChunk, type Chunk } from './chunk.ts';
 
 const PAGE = 50;
 
@@ -10,14 +9,11 @@ const timeOf = (entryId: string): number => Number.parseInt(entryId, 10);
 export class ChunkReader {
   readonly #redis: RedisPort;
   readonly #key: string;
-  readonly #aboutId: string | undefined;
   #lastEntry: string | null = null;
 
-  /** @param aboutId - as for `decodeChunk` */
-  constructor(redis: RedisPort, key: string, aboutId?: string) {
+  constructor(redis: RedisPort, key: string) {
     this.#redis = redis;
     this.#key = key;
-    this.#aboutId = aboutId;
   }
 
   /** Returns the time of the oldest entry in Unix milliseconds, or null if the stream is empty. */
@@ -27,11 +23,11 @@ export class ChunkReader {
   }
 
   /** Passes each new chunk to `add`, with the time of its entry. Must not be called concurrently. */
-  async readNew(add: (chunk: Chunk, entryMs: number) => void): Promise<void> {
+  async readNew(add: (chunk: Buffer, entryMs: number) => void): Promise<void> {
     for (let isMore = true; isMore;) {
       const entries = await this.#read(this.#lastEntry === null ? '-' : `(${this.#lastEntry}`, PAGE);
       for (const { id, bytes } of entries) {
-        add(decodeChunk(bytes, this.#aboutId), timeOf(id));
+        add(bytes, timeOf(id));
         this.#lastEntry = id;
       }
       isMore = entries.length === PAGE;
@@ -42,7 +38,7 @@ export class ChunkReader {
     const reply = await this.#redis.commandBuffers('XRANGE', this.#key, from, '+', 'COUNT', count);
     return (reply as [Buffer, Buffer[]][]).map(([id, fields]) => ({
       id: id.toString(),
-      bytes: fields[3] ?? Buffer.alloc(0),
+      bytes: fields.at(-1) ?? Buffer.alloc(0),
     }));
   }
 }

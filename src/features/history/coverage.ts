@@ -26,14 +26,15 @@ export interface Coverage {
   readonly statistics: { readonly sinceMs: number | null; readonly gaps: readonly Gap[] };
 }
 
-/** @param sources - the readers must be up to date */
-export async function readCoverage(sources: {
+export interface HistoryReaders {
   readonly redis: RedisPort;
   readonly keys: HistoryKeys;
   readonly recorded: RecordedTasks;
   readonly failures: Failures;
-}): Promise<Coverage> {
-  const { redis, keys, recorded, failures } = sources;
+}
+
+/** The readers must be up to date. */
+export async function readCoverage({ redis, keys, recorded, failures }: HistoryReaders): Promise<Coverage> {
   const [fields, [seconds, micros], span] = await Promise.all([
     redis.command('HMGET', keys.recorder, 'lease', 'limit', 'failures-limit'),
     // The lease is a time on the clock of Redis.

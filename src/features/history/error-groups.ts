@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { originOf } from './error-origin.ts';
 import type { ErrorOrigin, TaskRecord } from './record.ts';
+import { byFrequency } from '../../util/values/frequency.ts';
 
 /** The failed tasks that have the same error class and the same origin in the code. */
 export interface FailureGroup {
@@ -72,22 +73,16 @@ export function groupIdOf(task: TaskRecord): string {
 
 /** Returns the groups of the failed tasks that match, largest first. */
 export function groupFailures(failed: readonly TaskRecord[], matches: (task: TaskRecord) => boolean): FailureGroup[] {
-  const groups = new Map<string, { firstAtMs: number; tasks: TaskRecord[] }>();
-  for (const task of failed) {
-    const id = groupIdOf(task);
-    const group = groups.getOrInsertComputed(id, () => ({ firstAtMs: Infinity, tasks: [] }));
-    group.firstAtMs = Math.min(group.firstAtMs, task.atMs);
-    if (matches(task)) group.tasks.push(task);
-  }
-  return [...groups]
-    .flatMap(([id, { firstAtMs, tasks }]) => (tasks.length === 0 ? [] : { id, firstAtMs, ...summaryOf(tasks) }))
-    .sort((a, b) => b.count - a.count || b.lastAtMs - a.lastAtMs);
+  const groups = [...Map.groupBy(failed, groupIdOf)].flatMap(([id, all]) => {
+    const tasks = all.filter(matches);
+    const firstAtMs = all.reduce((first, { atMs }) => Math.min(first, atMs), Infinity);
+    return tasks.length === 0 ? [] : { id, firstAtMs, ...summaryOf(tasks) };
+  });
+  return groups.sort((a, b) => b.count - a.count || b.lastAtMs - a.lastAtMs);
 }
 
 function summaryOf(tasks: readonly TaskRecord[]): Omit<FailureGroup, 'id' | 'firstAtMs'> {
   const last = tasks.reduce((latest, task) => (task.atMs >= latest.atMs ? task : latest));
-  const counts = new Map<string, number>();
-  for (const { name } of tasks) if (name !== undefined) counts.set(name, (counts.get(name) ?? 0) + 1);
   const origin = originOfTask(last);
   const failedJobs = tasks.filter(({ isJob }) => isJob).length;
   return {
@@ -96,7 +91,7 @@ function summaryOf(tasks: readonly TaskRecord[]): Omit<FailureGroup, 'id' | 'fir
     exception: last.exception ?? UNKNOWN_ERROR,
     count: tasks.length,
     ...(failedJobs > 0 && { failedJobs }),
-    names: [...counts].map(([name, count]) => ({ name, count })).sort((a, b) => b.count - a.count),
+    names: byFrequency(tasks.flatMap(({ name }) => name ?? [])).map(([name, count]) => ({ name, count })),
     lastAtMs: last.atMs,
     lastTaskId: last.id,
   };

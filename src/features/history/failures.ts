@@ -46,14 +46,8 @@ export function storeFailure(
 ): Promise<void> {
   const isTooLarge = Buffer.byteLength(message) > bounds.bytes * MAX_MESSAGE_SHARE;
   const kept: FailureFacts = isTooLarge ? { withoutMessage: 'too-large', ...facts } : facts;
-  return KEEP_FAILURE.run(
-    redis,
-    keys,
-    id,
-    JSON.stringify(kept),
-    kept.withoutMessage === undefined ? message : null,
-    bounds,
-  );
+  const keptMessage = kept.withoutMessage === undefined ? message : null;
+  return KEEP_FAILURE.run(redis, keys, id, JSON.stringify(kept), keptMessage, bounds);
 }
 
 /** Reads the stored failures, except corrupt ones. Details are cached, so each refresh fetches only new failures. */
@@ -62,10 +56,12 @@ export class Failures {
   readonly #keys: HistoryKeys;
   readonly #secretNames: SecretNames;
   readonly #onlyId: string | undefined;
-  #known: ReadonlyMap<string, Failure> = new Map();
+  /** All failures by task id, as of the last refresh. */
+  all: ReadonlyMap<string, Failure> = new Map();
   /** The index as of the last refresh: ids and failure times in turn, oldest first. */
   #index: readonly string[] = [];
-  #revision = 0;
+  /** Increases whenever `all` may have changed. */
+  revision = 0;
 
   /** @param onlyId - if given, `all` has only the failure of this task */
   constructor(redis: RedisPort, keys: HistoryKeys, secretNames: SecretNames, onlyId?: string) {
@@ -73,16 +69,6 @@ export class Failures {
     this.#secretNames = secretNames;
     this.#redis = redis;
     this.#keys = keys;
-  }
-
-  /** All failures by task id, as of the last refresh. */
-  get all(): ReadonlyMap<string, Failure> {
-    return this.#known;
-  }
-
-  /** Increases whenever `all` may have changed. */
-  get revision(): number {
-    return this.#revision;
   }
 
   async refresh(maxAgeSeconds: number): Promise<void> {
@@ -94,16 +80,14 @@ export class Failures {
     const fresh: { id: string; failedAtMs: number }[] = [];
     for (let at = 0; at < index.length; at += 2) {
       const [id = '', failedAtMs] = [index[at], Number(index[at + 1])];
-      const before = this.#known.get(id);
+      const before = this.all.get(id);
       if (before?.failedAtMs === failedAtMs) known.set(id, before);
       else fresh.push({ id, failedAtMs });
     }
     for (let at = 0; at < fresh.length; at += PAGE) {
       const page = fresh.slice(at, at + PAGE);
-      const texts = (await this.#redis.command('HMGET', failed, ...page.map(({ id }) => `f:${id}`))) as (
-        | string
-        | null
-      )[];
+      const fields = page.map(({ id }) => `f:${id}`);
+      const texts = (await this.#redis.command('HMGET', failed, ...fields)) as (string | null)[];
       for (const [position, entry] of page.entries()) {
         const facts = parseFailureFacts(texts[position]);
         if (facts === null) continue;
@@ -112,8 +96,8 @@ export class Failures {
         known.set(entry.id, failure);
       }
     }
-    [this.#known, this.#index] = [known, index];
-    this.#revision += 1;
+    [this.all, this.#index] = [known, index];
+    this.revision += 1;
   }
 
   /** A new failure changes the end of the index, and any other change lowers the count. */

@@ -7,6 +7,7 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import type { HistoryKeys } from './keys.ts';
 import type { HistoryState, TaskRecord } from './record.ts';
 import { isSameVerdict, reasonOfNote, type StateReason } from './verdict.ts';
+import { ChunkReader } from './chunk-reader.ts';
 
 export interface Finding {
   readonly id: string;
@@ -23,7 +24,6 @@ export interface Finding {
   readonly foundAtMs: number;
 }
 
-const PAGE = 50;
 /** Maximum number of consecutive findings that are kept for a task. */
 const MAX_PER_TASK = 8;
 
@@ -35,19 +35,16 @@ export class Findings {
   readonly #redis: RedisPort;
   readonly #key: string;
   readonly #byTask = new Map<string, readonly Finding[]>();
-  #lastEntry: string | null = null;
-  #revision = 0;
+  readonly #reader: ChunkReader;
+  /** Increases with each new finding. */
+  revision = 0;
   /** The number of tasks at which all of them are next compared with the history. */
   #nextSweepSize = 0;
 
   constructor(redis: RedisPort, keys: HistoryKeys) {
     this.#redis = redis;
     this.#key = keys.findings;
-  }
-
-  /** Increases with each new finding. */
-  get revision(): number {
-    return this.#revision;
+    this.#reader = new ChunkReader(redis, keys.findings);
   }
 
   /** Returns the findings that are newer than the task's events, oldest first. */
@@ -62,7 +59,7 @@ export class Findings {
     if (known.some(({ foundAtMs }) => foundAtMs >= finding.foundAtMs)) return;
     const earlier = known.filter(({ basis }) => basis === finding.basis);
     if (finding.reason !== undefined && isSameVerdict(finding, earlier.at(-1))) return;
-    this.#revision += 1;
+    this.revision += 1;
     this.#byTask.set(finding.id, [...earlier, finding].slice(-MAX_PER_TASK));
   }
 
@@ -80,16 +77,9 @@ export class Findings {
 
   /** Reads the new findings, and forgets those whose tasks have left the history. */
   async refresh(isKnown: (taskId: string) => boolean): Promise<void> {
-    for (let isMore = true; isMore;) {
-      const from = this.#lastEntry === null ? '-' : `(${this.#lastEntry}`;
-      const reply = await this.#redis.commandBuffers('XRANGE', this.#key, from, '+', 'COUNT', PAGE);
-      const entries = reply as [Buffer, Buffer[]][];
-      for (const [id, [, bytes]] of entries) {
-        for (const finding of decode(bytes)) this.remember(finding);
-        this.#lastEntry = id.toString();
-      }
-      isMore = entries.length === PAGE;
-    }
+    await this.#reader.readNew((bytes) => {
+      for (const finding of decode(bytes)) this.remember(finding);
+    });
     // Tasks do not leave in order, because failures are kept longer. Sweeping only after the number has doubled keeps
     // the cost per finding constant.
     if (this.#byTask.size < this.#nextSweepSize) return;
@@ -99,9 +89,9 @@ export class Findings {
 }
 
 /** A corrupt entry is read as empty, so that the others stay readable. */
-function decode(bytes: Buffer | undefined): readonly Finding[] {
+function decode(bytes: Buffer): readonly Finding[] {
   try {
-    return (JSON.parse(inflateRawSync(bytes ?? '').toString()) as Finding[])
+    return (JSON.parse(inflateRawSync(bytes).toString()) as Finding[])
       .filter(({ id }) => typeof id === 'string')
       .map((finding) => ({ ...finding, reason: finding.reason ?? reasonOfNote(finding.note) }));
   } catch {

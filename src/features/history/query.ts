@@ -83,7 +83,7 @@ export function matcherOf(filter: TaskFilter): (task: TaskRecord) => boolean {
   const [isInScope, isNamed, countSteps] = [scopeOf(filter), nameMatcherOf(filter), stepCounterOf(filter)];
   const hasName = (task: TaskRecord): boolean =>
     isNamed(task.name) || task.steps.some(({ name }) => name !== undefined && isNamed(name));
-  const search = filter.search ? new RegExp(filter.search.replace(/[$()*+.?[\\\]^{|}]/gu, '\\$&'), 'iu') : undefined;
+  const search = filter.search ? new RegExp(RegExp.escape(filter.search), 'iu') : undefined;
   const has = (text: string | undefined): boolean => text !== undefined && search?.test(text) === true;
   return (task) =>
     (ids === undefined || ids.has(task.id)) &&

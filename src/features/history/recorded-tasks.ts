@@ -4,7 +4,7 @@
  */
 import type { RedisPort } from '../../redis/base/port.ts';
 import { ChunkReader } from './chunk-reader.ts';
-import type { Chunk, Gap } from './chunk.ts';
+import { decodeChunk, type Chunk, type Gap } from './chunk.ts';
 import type { HistoryKeys } from './keys.ts';
 import { maskFacts } from './masking.ts';
 import { applyChange, type TaskRecord } from './record.ts';
@@ -27,36 +27,26 @@ export class RecordedTasks {
   readonly #secretNames: SecretNames;
   readonly #tasks: Tasks = new TaskMap(0.35);
   readonly #failed: Tasks = new TaskMap(0.1);
-  #gaps: readonly Gap[] = [];
-  #sinceMs: number | null = null;
+  readonly #aboutId: string | undefined;
+  gaps: readonly Gap[] = [];
+  /** Time of the oldest entry of the events in Unix milliseconds, or null if there is none. */
+  sinceMs: number | null = null;
   /** For each stream, the time of the latest entry that Redis has, and whose tasks did not fit into the heap. */
   readonly droppedMs: { events?: number | undefined; failures?: number | undefined } = {};
-  #revision = 0;
+  /** Increases whenever the tasks change. */
+  revision = 0;
 
   /** @param aboutId - if given, the view has only the events that name this id */
   constructor(redis: RedisPort, keys: HistoryKeys, secretNames: SecretNames, aboutId?: string) {
-    this.#events = new ChunkReader(redis, keys.events, aboutId);
-    this.#failures = new ChunkReader(redis, keys.recordedFailures, aboutId);
+    this.#events = new ChunkReader(redis, keys.events);
+    this.#failures = new ChunkReader(redis, keys.recordedFailures);
+    this.#aboutId = aboutId;
     this.#secretNames = secretNames;
-  }
-
-  get gaps(): readonly Gap[] {
-    return this.#gaps;
-  }
-
-  /** Time of the oldest entry of the events in Unix milliseconds, or null if there is none. */
-  get sinceMs(): number | null {
-    return this.#sinceMs;
   }
 
   /** Time of the oldest copy of a failure in Unix milliseconds, or null if there is none. */
   get failuresSinceMs(): number | null {
     return this.#failed.values().next().value?.record.atMs ?? null;
-  }
-
-  /** Increases whenever the tasks change. */
-  get revision(): number {
-    return this.#revision;
   }
 
   get hasEvents(): boolean {
@@ -88,19 +78,20 @@ export class RecordedTasks {
   /** Reads the new stream entries. Must not be called concurrently. */
   async refresh(): Promise<void> {
     const [sinceMs, failuresSinceMs] = await Promise.all([this.#events.oldestMs(), this.#failures.oldestMs()]);
-    this.#sinceMs = sinceMs;
+    this.sinceMs = sinceMs;
     if ((this.droppedMs.events ?? 0) < (sinceMs ?? Infinity)) this.droppedMs.events = undefined;
     if ((this.droppedMs.failures ?? 0) < (failuresSinceMs ?? Infinity)) this.droppedMs.failures = undefined;
-    this.#revision += forgetBefore(this.#tasks, sinceMs) + forgetBefore(this.#failed, failuresSinceMs);
+    this.revision += forgetBefore(this.#tasks, sinceMs) + forgetBefore(this.#failed, failuresSinceMs);
     // Drop the gaps (periods without recording) that ended before the oldest remaining stream entry. Allow 10 s of
     // slack: a gap is written shortly after it ends, so it is slightly older than the entry that contains it.
-    this.#gaps = this.#gaps.filter(({ toMs }) => sinceMs !== null && toMs >= sinceMs - 10_000);
+    this.gaps = this.gaps.filter(({ toMs }) => sinceMs !== null && toMs >= sinceMs - 10_000);
     if (sinceMs !== null) await this.#events.readNew((chunk, entryMs) => this.#addEvents(chunk, entryMs));
     if (failuresSinceMs !== null) await this.#failures.readNew((chunk, entryMs) => this.#addFailures(chunk, entryMs));
   }
 
-  #addEvents(chunk: Chunk, entryMs: number): void {
-    this.#revision += 1;
+  #addEvents(bytes: Buffer, entryMs: number): void {
+    const chunk = decodeChunk(bytes, this.#aboutId);
+    this.revision += 1;
     const isMasked = this.#isMasked(chunk);
     for (const change of chunk.changes) {
       const [id, , , , facts] = change;
@@ -110,11 +101,12 @@ export class RecordedTasks {
       this.#tasks.set(id, { record, entryMs, field: facts?.field ?? known?.field });
     }
     this.droppedMs.events = this.#tasks.trim()?.entryMs ?? this.droppedMs.events;
-    if (chunk.gaps.length > 0) this.#gaps = [...this.#gaps, ...chunk.gaps];
+    if (chunk.gaps.length > 0) this.gaps = [...this.gaps, ...chunk.gaps];
   }
 
-  #addFailures({ failed = [], resolved = [] }: Chunk, entryMs: number): void {
-    this.#revision += 1;
+  #addFailures(bytes: Buffer, entryMs: number): void {
+    const { failed = [], resolved = [] } = decodeChunk(bytes, this.#aboutId);
+    this.revision += 1;
     for (const id of resolved) this.#failed.delete(id);
     for (const record of failed) {
       for (const texts of [record, ...record.steps]) maskFacts(texts, this.#secretNames);

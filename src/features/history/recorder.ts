@@ -23,6 +23,7 @@ import { BEGIN_RECORDING, RECORD, type Appending, type Bounds, type Recording } 
 import type { SecretNames } from '../../util/values/secret-names.ts';
 import { Collector } from './statistics/collector.ts';
 import { Tracker } from './tracker.ts';
+import { throttledWarning } from '../../log/throttled-warning.ts';
 
 export interface RecorderPorts {
   readonly redis: RedisPort;
@@ -69,7 +70,6 @@ const CHUNK_CHANGES = 3000;
 const MAX_PENDING = 100_000;
 /** Maximum fraction of Redis' `maxmemory` that the events may use. The failures and statistics may each use half as much. */
 const MEMORY_SHARE = 0.1;
-const WARN_EVERY_MS = 60_000;
 
 export class Recorder {
   readonly #ports: RecorderPorts;
@@ -80,10 +80,11 @@ export class Recorder {
   #gaps: Gap[] = [];
   /** Time at which the recorder started to drop events, in Unix milliseconds. Null if no events are being dropped. */
   #droppingSince: number | null = null;
-  #warnedAt = -Infinity;
+  readonly #warn: (text: string) => void;
 
   constructor(ports: RecorderPorts) {
     this.#ports = ports;
+    this.#warn = throttledWarning(ports.logger);
   }
 
   start(): void {
@@ -247,12 +248,6 @@ export class Recorder {
 
   #isStopping(): boolean {
     return this.#stopping.signal.aborted;
-  }
-
-  #warn(text: string): void {
-    if (performance.now() - this.#warnedAt < WARN_EVERY_MS) return;
-    this.#warnedAt = performance.now();
-    this.#ports.logger.warn(text);
   }
 }
 

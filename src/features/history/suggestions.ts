@@ -1,5 +1,6 @@
 /** Collects the values that are worth offering in the filters of the history. */
 import type { TaskRecord } from './record.ts';
+import { byFrequency } from '../../util/values/frequency.ts';
 
 /** Narrows the values that the history suggests for its filters. */
 export interface SuggestionQuery {
@@ -25,14 +26,10 @@ export function suggestionsOf(
   tasks: readonly TaskRecord[],
   { search = '', limit = 200 }: SuggestionQuery,
 ): Suggestions {
-  const valuesOf = (field: 'name' | 'queue' | 'worker'): string[] => {
-    const counts = new Map<string, number>();
-    for (const { [field]: value } of tasks) if (value) counts.set(value, (counts.get(value) ?? 0) + 1);
-    return [...counts]
-      .filter(([value]) => value.toLowerCase().includes(search.toLowerCase()))
-      .sort(([, a], [, b]) => b - a)
-      .map(([value]) => value);
-  };
+  const valuesOf = (field: 'name' | 'queue' | 'worker'): string[] =>
+    byFrequency(tasks.map((task) => task[field] ?? ''))
+      .map(([value]) => value)
+      .filter((value) => value !== '' && value.toLowerCase().includes(search.toLowerCase()));
   const [names, queues, workers] = [valuesOf('name'), valuesOf('queue'), valuesOf('worker')];
   const first = (values: string[]): string[] => values.slice(0, limit).sort();
   return {

@@ -1,14 +1,12 @@
 /** Reads the symptoms that a manager can see, for its warnings and its metrics. It reads only when it is asked. */
-import type { Celeriac } from '../../app/app.ts';
+import { operationsPortsOf, type Celeriac } from '../../app/app.ts';
 import { describeSchedule } from '../../beat/overview.ts';
 import { readReports } from '../../beat/reports.ts';
-import { brokerSettings } from '../../broker/base/settings.ts';
 import { RunRecords } from '../../broker/leases/run-records.ts';
 import { mayBeAlive } from '../../broker/places/members.ts';
-import { RedisReplyError } from '../../errors.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
 import type { TaskStatistics } from '../../features/history/statistics/task-statistics.ts';
-import { Fleet } from '../../operations/base/fleet.ts';
+import { Fleet, unlessRefused } from '../../operations/base/fleet.ts';
 import type { Past } from '../../operations/base/past.ts';
 import { withParts, type Condition } from '../../operations/health/condition.ts';
 import { deriveConditions } from '../../operations/health/derive.ts';
@@ -46,12 +44,6 @@ type Discovery = 'scan' | 'cached';
 const isUnscraped = ({ kind, subject }: Condition): boolean =>
   ['abandoned-tasks', 'visibility-timeout', 'dead-letters', 'other'].includes(kind) ||
   (kind === 'unknown' && (subject === 'setup' || subject === 'events'));
-
-/** Redis may refuse a broadcast when it is full, or a scan by its ACL. That must not hide the other symptoms. */
-function unlessRefused(error: unknown): never[] {
-  if (error instanceof RedisReplyError) return [];
-  throw error;
-}
 
 export class Health {
   readonly onsets = new Onsets();
@@ -213,11 +205,14 @@ export class Health {
  */
 async function hungChords(app: Celeriac, past: Past, workers: readonly DepartedWorker[]): Promise<HungChord[]> {
   const tasks = workers.flatMap((worker) => worker.tasks).filter(({ state }) => state === 'LOST');
-  const counted = await app.history.failedLostParts(tasks.map(({ id }) => id));
+  const { redis, settings, flags } = operationsPortsOf(app);
+  // These have been counted as failed already.
+  const ids = tasks.map(({ id }) => id);
+  const counted = await flags.read('lost-part', ids);
   const lost = new Map(tasks.filter(({ id }) => !counted.has(id)).map(({ id, name }) => [id, name]));
   const backend = await app.backend();
   if (lost.size === 0 || !backend.isEnabled) return [];
-  for (const { id } of await new RunRecords(app.broker, brokerSettings(app.config, 'read').keys).all()) lost.delete(id);
+  for (const { id } of await new RunRecords(redis, settings.keys).all()) lost.delete(id);
   const metas = await backend.fetchMany([...lost.keys()]);
   const groups = new Map<string, HungChord>();
   for (const [at, [id, name]] of [...lost].entries()) {

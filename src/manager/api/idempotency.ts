@@ -14,7 +14,6 @@ const TTL_SECONDS = 86_400;
 /** Response header that marks the result as a replay of an earlier request. */
 export const REPLAYED = { 'Idempotent-Replayed': 'true' } as const;
 
-/** Maximum length of the `Idempotency-Key` header. */
 const MAX_KEY_LENGTH = 255;
 
 export interface KeyedRequest {

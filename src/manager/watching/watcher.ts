@@ -12,18 +12,18 @@ import { nowAndPeriodic, periodic } from '../../util/async/periodic.ts';
 import { sleep } from '../../util/async/sleep.ts';
 import { isObjectNotArray } from '../../util/values/objects.ts';
 import { Fleet } from '../../operations/base/fleet.ts';
-import type { WatchPorts } from '../../operations/history/task-states.ts';
 import { countFinishedActive, unfinishedTasks } from '../../operations/history/departed-workers.ts';
-import { QUIET_MS, StateChecker } from '../../operations/state/reconcile.ts';
+import { QUIET_MS, StateChecker, type CheckerPorts } from '../../operations/state/reconcile.ts';
 import { BoundQueues } from '../api/bound-queues.ts';
 import { CommandBudget, PACES } from '../command-budget.ts';
 import { newEventsCheck } from './new-events.ts';
 import { WorkerTracker, type Identity } from './worker-tracker.ts';
+import { throttledWarning } from '../../log/throttled-warning.ts';
 
 /** Creates a receiver of worker events. `onListening` is called whenever the subscription starts. */
 type OpenReceiver = (onEvent: (event: ReceivedEvent) => void, onListening: () => void) => EventReceiver;
 
-export interface WatcherPorts extends WatchPorts {
+export interface WatcherPorts extends CheckerPorts {
   readonly openReceiver: OpenReceiver;
 }
 
@@ -35,7 +35,6 @@ const LOCK_MS = 10_000;
 const RENEW_LOCK_MS = 3000;
 /** Interval at which the time of a worker's last sign of life is stored. Other changes are stored at once. */
 const STORE_EVERY_MS = 10_000;
-const WARN_EVERY_MS = 60_000;
 const MAX_EVENTS = 10_000;
 const MAX_NAME_LENGTH = 255;
 const TYPES: ReadonlySet<string> = new Set(['worker-online', 'worker-heartbeat', 'worker-offline']);
@@ -62,23 +61,21 @@ export class Watcher {
   #revision: number | undefined;
   /** True while the subscription to worker events is refused. */
   #isUnsubscribed = false;
-  #warnedAt = -Infinity;
 
   constructor(ports: WatcherPorts) {
     this.#ports = ports;
     this.#bound = new BoundQueues(ports.operations.redis, ports.operations.config);
     const operations = { ...ports.operations, boundQueues: () => this.#bound.scan() };
     this.#checker = new StateChecker({ ...ports, operations });
-    this.#roster = new Roster(ports.operations.redis, ports.keys);
-    this.#hasNewEvents = newEventsCheck(ports.operations.redis, ports.keys);
+    this.#roster = new Roster(ports.operations.redis, ports.operations.historyKeys);
+    this.#hasNewEvents = newEventsCheck(ports.operations.redis, ports.operations.historyKeys);
   }
 
   /** Watches until the signal aborts. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
+    const warn = throttledWarning(this.#ports.operations.logger);
     const onError = (error: unknown): void => {
-      if (signal.aborted || performance.now() - this.#warnedAt < WARN_EVERY_MS) return;
-      this.#warnedAt = performance.now();
-      this.#ports.operations.logger.warn(`Cannot check the states of workers and tasks: ${String(error)}`);
+      if (!signal.aborted) warn(`Cannot check the states of workers and tasks: ${String(error)}`);
     };
     void this.#listen(signal, onError);
     void periodic(QUIET_MS / 1000, signal, () => this.#checkTasks(), onError);
@@ -210,8 +207,9 @@ export class Watcher {
   }
 
   async #lock(): Promise<boolean> {
+    const { redis, historyKeys } = this.#ports.operations;
     const sentAt = performance.now();
-    const isOurs = await HOLD_LOCK.run(this.#ports.operations.redis, this.#ports.keys.watcher, this.#token, LOCK_MS);
+    const isOurs = await HOLD_LOCK.run(redis, historyKeys.watcher, this.#token, LOCK_MS);
     this.#latency.record(performance.now() - sentAt, Date.now());
     this.#lockedAt = isOurs ? sentAt : -Infinity;
     return isOurs;
@@ -224,7 +222,7 @@ export class Watcher {
     // If the lock has expired and another manager has taken over, its roster is the newer one.
     if (!(await this.#lock())) return;
     await this.#store(tracker, true);
-    await RELEASE_LOCK.run(this.#ports.operations.redis, this.#ports.keys.watcher, this.#token);
+    await RELEASE_LOCK.run(this.#ports.operations.redis, this.#ports.operations.historyKeys.watcher, this.#token);
   }
 }
 
@@ -233,13 +231,6 @@ function identityOf(name: string, stats: unknown, replyMs: number): Identity[] {
   const { pid, uptime, pool } = isObjectNotArray(stats) ? stats : {};
   if (!Number.isSafeInteger(pid) || typeof uptime !== 'number' || !(uptime >= 0 && uptime < 1e9)) return [];
   const isSolo = isObjectNotArray(pool) && /\bconcurrency\.solo\b/u.test(String(pool['implementation']));
-  return [
-    {
-      name,
-      pid: pid as number,
-      startedMs: Math.round(Date.now() - uptime * 1000),
-      replyMs: Math.round(replyMs),
-      isSolo,
-    },
-  ];
+  const startedMs = Math.round(Date.now() - uptime * 1000);
+  return [{ name, pid: pid as number, startedMs, replyMs: Math.round(replyMs), isSolo }];
 }

@@ -52,12 +52,8 @@ export class Fleet {
     const isDead = (node: string): boolean =>
       members.some((member) => member.node === node) &&
       !members.some((member) => member.node === node && mayBeAlive(member));
-    return new Fleet(
-      ports,
-      timeout,
-      members,
-      nodes.filter((node) => !isDead(node)),
-    );
+    const mailboxes = nodes.filter((node) => !isDead(node));
+    return new Fleet(ports, timeout, members, mailboxes);
   }
 
   /** True if the node has a remote control mailbox. False if it has stopped or has remote control disabled. */
@@ -139,15 +135,17 @@ export class Fleet {
     const { redis, settings, config } = this.#ports;
     const [consumed, bound] = await Promise.all([
       this.consumedQueues(),
-      (this.#ports.boundQueues?.() ?? boundQueues(redis, settings.keys, config)).catch((error: unknown) => {
-        // Redis refused the command, for example because an ACL forbids SCAN. Continue with the queues that are known
-        // from the settings and the workers.
-        if (error instanceof RedisReplyError) return [];
-        throw error;
-      }),
+      // If an ACL forbids SCAN, continue with the queues that are known from the settings and the workers.
+      (this.#ports.boundQueues?.() ?? boundQueues(redis, settings.keys, config)).catch(unlessRefused),
     ]);
     return [...new Set([...consumed, ...bound])];
   }
+}
+
+/** Redis may refuse a broadcast when it is full, or a scan by its ACL. That must not hide what the other sources show. */
+export function unlessRefused(error: unknown): never[] {
+  if (error instanceof RedisReplyError) return [];
+  throw error;
 }
 
 function queuesIn(reply: unknown): QueueInfo[] {

@@ -1,20 +1,14 @@
 /** Finds out whether a task waits because none of the workers of its queue has it registered. */
-import type { BrokerKeys } from '../../broker/base/keys.ts';
 import { PeerRegistry } from '../../broker/control/neighbour-memory.ts';
 import { ANY_PYTHON_TASK } from '../../broker/holding/needs.ts';
-import type { Config } from '../../config/config.ts';
-import type { RedisPort } from '../../redis/base/port.ts';
 import { AdoptedTasks } from '../../tasks/adopted-tasks.ts';
 import { registeredNames } from '../../client/control/registered-names.ts';
+import type { OperationsPorts } from './ports.ts';
 
 /** `python` if the task is known to be Python's. `other` if it is only known that the present workers lack it. */
 export type NeededWorker = 'python' | 'other';
 
-export interface NeededWorkerPorts {
-  readonly config: Config;
-  readonly redis: RedisPort;
-  readonly settings: { readonly keys: BrokerKeys };
-}
+export type NeededWorkerPorts = Pick<OperationsPorts, 'config' | 'redis' | 'settings'>;
 
 /**
  * Returns the kind of worker that the task needs, or null if a consumer of the queue has it or may have it.

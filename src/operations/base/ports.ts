@@ -12,6 +12,8 @@ import type { RedisPort } from '../../redis/base/port.ts';
 import type { TaskRegistry } from '../../tasks/registry.ts';
 import type { BroadcastOptions, NodeReply } from '../../client/control/mailbox.ts';
 import type { Past } from './past.ts';
+import type { Flags } from '../../features/history/flags.ts';
+import type { HistoryKeys } from '../../features/history/keys.ts';
 
 export interface OperationsPorts {
   readonly appName: string;
@@ -19,6 +21,8 @@ export interface OperationsPorts {
   readonly logger: Logger;
   readonly redis: RedisPort;
   readonly settings: BrokerSettings;
+  readonly historyKeys: HistoryKeys;
+  readonly flags: Flags;
   /** Names of the queues in the app's settings. */
   readonly queueNames: readonly string[];
   readonly tasks: TaskRegistry;

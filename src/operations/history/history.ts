@@ -8,12 +8,10 @@ import { checkNames } from '../../canvas/call-checks.ts';
 import { InputError } from '../../errors.ts';
 import { announceSend } from '../../features/history/announced-sends.ts';
 import { readCounters, type MinuteCounts } from '../../features/history/counters.ts';
-import { readCoverage, type Coverage } from '../../features/history/coverage.ts';
+import { readCoverage, type Coverage, type HistoryReaders } from '../../features/history/coverage.ts';
 import { groupFailures, type FailureGroup } from '../../features/history/error-groups.ts';
 import { Failures } from '../../features/history/failures.ts';
 import { failureEraser } from '../../features/history/forget-failure.ts';
-import { HistoryKeys } from '../../features/history/keys.ts';
-import { Flags } from '../../features/history/flags.ts';
 import { FILTER_FIELDS, matcherOf, pageOf, stepCounterOf, type TaskFilter } from '../../features/history/query.ts';
 import type { HistoryState, TaskRecord } from '../../features/history/record.ts';
 import { RecordedTasks } from '../../features/history/recorded-tasks.ts';
@@ -28,7 +26,6 @@ import {
   type TaskStatisticsQuery,
 } from '../../features/history/statistics/task-statistics.ts';
 import { suggestionsOf, type SuggestionQuery, type Suggestions } from '../../features/history/suggestions.ts';
-import type { RedisPort } from '../../redis/base/port.ts';
 import { TokenBucket } from '../../util/async/token-bucket.ts';
 import { checkFilter, checkSelection } from '../../util/values/filter.ts';
 import type { Past } from '../base/past.ts';
@@ -41,10 +38,11 @@ import { departedWorkers, type DepartedWorker } from './departed-workers.ts';
 import type { HistoryPorts } from '../rerun/ports.ts';
 import type { Rerun, RerunOptions } from '../rerun/rerun.ts';
 import type { RerunPorts, Searches } from '../rerun/rerun-plan.ts';
-import { SourceQueues } from '../rerun/source-queues.ts';
-import { TaskStates, type WatchPorts } from './task-states.ts';
+import { sourceQueueFinder } from '../rerun/source-queues.ts';
+import { TaskStates } from './task-states.ts';
 import { checkScope } from '../../tasks/context/passed-headers.ts';
 import { isMissingScope } from '../rerun/rerun-scope.ts';
+import type { CheckerPorts } from '../state/reconcile.ts';
 
 /** A task in the history, with its state, details and state changes. */
 export type PastTask = Readonly<TaskRecord>;
@@ -85,11 +83,7 @@ export interface RerunReport {
   readonly needScope?: readonly string[];
 }
 
-interface Sources {
-  readonly redis: RedisPort;
-  readonly keys: HistoryKeys;
-  readonly recorded: RecordedTasks;
-  readonly failures: Failures;
+interface Sources extends HistoryReaders {
   readonly states: TaskStates;
   readonly statistics: TaskStatisticsReader;
 }
@@ -253,7 +247,7 @@ export class TaskHistory {
    * Returns what a manager needs to check the quiet tasks for all readers, until the signal aborts.
    * @internal
    */
-  watchPorts(signal: AbortSignal): WatchPorts {
+  watchPorts(signal: AbortSignal): CheckerPorts {
     return this.#sources().states.watchPorts(signal);
   }
 
@@ -320,9 +314,9 @@ export class TaskHistory {
       checkScope(this.#ports().config, options.scope);
     }
     const ids = Array.isArray(choice) ? (choice as string[]) : await this.#failedIds(choice as TaskFilter);
-    const { states, keys: historyKeys } = await this.#refresh();
+    const { states } = await this.#refresh();
     const { sendersOf } = await import('./on-demand.ts');
-    const senders = await sendersOf({ ...this.#ports(), historyKeys }, ids, (id) => states.get(id));
+    const senders = await sendersOf(this.#ports(), ids, (id) => states.get(id));
     const sentIds = new Set<string>();
     const isSingle = Array.isArray(choice) && ids.length === 1;
     const isRepeated = (taskId: string): boolean => senders.isRepeated(taskId, sentIds);
@@ -411,20 +405,10 @@ export class TaskHistory {
     return announceSend(this.#ports().events, taskId, queue);
   }
 
-  /**
-   * Returns the id of the chord of each of these tasks that was lost, and that the chord has counted as failed.
-   * @internal
-   */
-  failedLostParts(taskIds: readonly string[]): Promise<Map<string, string>> {
-    const { redis, keys } = this.#sources();
-    return new Flags(redis, keys).read('lost-part', taskIds);
-  }
-
   /** Requeues a dead letter for `app.deadLetters`. @internal */
   async requeue(letter: Resend): Promise<boolean> {
     const { requeueTask } = await import('./on-demand.ts');
-    const { keys: historyKeys, failures } = this.#sources();
-    return requeueTask({ ...this.#ports(), historyKeys, failures }, letter);
+    return requeueTask({ ...this.#ports(), failures: this.#sources().failures }, letter);
   }
 
   /**
@@ -433,16 +417,15 @@ export class TaskHistory {
    * @internal
    */
   async noteDiscarded(taskIds: readonly string[]): Promise<void> {
-    const { redis, keys, states, failures } = await this.#refresh();
-    const erase = failureEraser(this.#ports().app);
-    for (const { id, state, isJob } of await this.withContinuedJobs(
-      taskIds.flatMap((each) => states.get(each) ?? []),
-      false,
-    )) {
+    const { states, failures } = await this.#refresh();
+    const { app, flags } = this.#ports();
+    const erase = failureEraser(app);
+    const tasks = taskIds.flatMap((each) => states.get(each) ?? []);
+    for (const { id, state, isJob } of await this.withContinuedJobs(tasks, false)) {
       const kept = failures.all.get(id);
       if (state !== 'FAILURE' || isJob || (kept !== undefined && kept.withoutMessage !== 'dead-letter')) continue;
       await states.noteAction(id, 'REVOKED', 'discarded', () => erase(id));
-      await new Flags(redis, keys).set('discarded', id);
+      await flags.set('discarded', id);
     }
   }
 
@@ -472,14 +455,14 @@ export class TaskHistory {
 
   #searches(): Searches {
     const ports = this.#ports();
-    return { sourceQueues: new SourceQueues(ports), deadLetters: ports.app.deadLetters.finder() };
+    return { sourceQueues: sourceQueueFinder(ports), deadLetters: ports.app.deadLetters.finder() };
   }
 
   #rerunPorts(searches: Searches): RerunPorts {
-    const { keys, failures, recorded: known } = this.#sources();
+    const { failures, recorded: known } = this.#sources();
     const recorded = async (id: string): Promise<TaskRecord | undefined> =>
       known.get(id) ?? (await this.#refresh()).recorded.get(id);
-    return { ...this.#ports(), historyKeys: keys, failures, recorded, ...searches };
+    return { ...this.#ports(), failures, recorded, ...searches };
   }
 
   async #rerun(taskId: string, options: RerunOptions, searches: Searches): Promise<Rerun> {
@@ -554,9 +537,8 @@ export class TaskHistory {
    * after `close()`.
    */
   #sources(): Sources {
-    const { redis, settings, config } = this.#ports();
+    const { redis, historyKeys: keys, config } = this.#ports();
     if (this.#opened?.redis === redis) return this.#opened;
-    const keys = new HistoryKeys(settings.keys);
     const readers = {
       redis,
       keys,

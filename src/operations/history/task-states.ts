@@ -1,29 +1,15 @@
 /** The history's view of tasks, in which events and kept failures are corrected by what the other sources show. */
-import type { Failures } from '../../features/history/failures.ts';
 import { basisOf, Findings, type Finding } from '../../features/history/findings.ts';
-import type { HistoryKeys } from '../../features/history/keys.ts';
 import type { HistoryState, TaskRecord } from '../../features/history/record.ts';
-import type { RecordedTasks } from '../../features/history/recorded-tasks.ts';
 import { Roster } from '../../features/history/roster.ts';
 import { explained, type StateReason } from '../../features/history/verdict.ts';
-import type { RedisPort } from '../../redis/base/port.ts';
 import { withTimeout } from '../../util/async/with-timeout.ts';
 import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { taskInRoster } from './departed-workers.ts';
 import type { CheckerPorts, StateChecker } from '../state/reconcile.ts';
 import { withFailure, withFindings } from '../../features/history/task-view.ts';
-
-interface Readers {
-  readonly redis: RedisPort;
-  readonly keys: HistoryKeys;
-  readonly recorded: RecordedTasks;
-  readonly failures: Failures;
-}
-
-export interface WatchPorts extends CheckerPorts {
-  readonly keys: HistoryKeys;
-}
+import type { HistoryReaders } from '../../features/history/coverage.ts';
 
 /** Maximum time that a reader of the history waits for a check. */
 const MAX_CHECK_SECONDS = 10;
@@ -31,7 +17,7 @@ const MAX_CHECK_SECONDS = 10;
 export class TaskStates {
   readonly roster: Roster;
   readonly #ports: () => OperationsPorts;
-  readonly #readers: Readers;
+  readonly #readers: HistoryReaders;
   readonly #findings: Findings;
   #checker: Promise<StateChecker> | undefined;
   /** Number of readers that wait for a check. */
@@ -39,7 +25,7 @@ export class TaskStates {
   /** Set in a manager. Other processes only read, and keep their findings to themselves. */
   #watching: AbortSignal | undefined;
 
-  constructor(ports: () => OperationsPorts, readers: Readers) {
+  constructor(ports: () => OperationsPorts, readers: HistoryReaders) {
     this.#ports = ports;
     this.#readers = readers;
     this.#findings = new Findings(readers.redis, readers.keys);
@@ -110,10 +96,9 @@ export class TaskStates {
   }
 
   /** Makes this process one that stores its findings for all readers, until the signal aborts. */
-  watchPorts(signal: AbortSignal): WatchPorts {
+  watchPorts(signal: AbortSignal): CheckerPorts {
     this.#watching = signal;
-    const operations = withGuard(this.#ports(), () => signal.throwIfAborted());
-    return { ...this.#checkerPorts(operations), keys: this.#readers.keys };
+    return this.#checkerPorts(withGuard(this.#ports(), () => signal.throwIfAborted()));
   }
 
   /** The history stays readable if another source fails or is slow, such as the result backend. */
@@ -158,11 +143,8 @@ export class TaskStates {
   }
 
   #store(findings: readonly Finding[]): Promise<void> {
-    return this.#findings.store(
-      findings,
-      this.#readers.recorded.sinceMs ?? 0,
-      this.#ports().config.celeriacHistoryMaxAge,
-    );
+    const sinceMs = this.#readers.recorded.sinceMs ?? 0;
+    return this.#findings.store(findings, sinceMs, this.#ports().config.celeriacHistoryMaxAge);
   }
 
   #warn(error: unknown): void {

@@ -37,6 +37,8 @@ export interface PauseReport {
   readonly silent: readonly string[];
 }
 
+type Replies = Pick<PauseReport, 'told' | 'unconfirmed'>;
+
 const POLL_MS = 20;
 /**
  * Timeout for a worker's reply. Also the interval at which the control command that makes workers reload the paused
@@ -78,14 +80,8 @@ export async function resumeQueue(
   const others = await addConsumers(await Fleet.open(ports, Math.min(timeout, REPLY_TIMEOUT_SECONDS)), pause);
   await store.delete(queue);
   const own = await confirmations(ports, queue, timeout, (ids) => !ids.includes(pause.id));
-  return {
-    queue,
-    wasPaused: true,
-    ...own,
-    ...others,
-    unconfirmed: [...own.unconfirmed, ...others.unconfirmed],
-    silent: [],
-  };
+  const unconfirmed = [...own.unconfirmed, ...others.unconfirmed];
+  return { queue, wasPaused: true, ...own, ...others, unconfirmed, silent: [] };
 }
 
 function validatedTimeout(queue: string, { timeout = 15 }: PauseOptions): number {
@@ -123,7 +119,7 @@ async function cancelConsumers(
   fleet: Fleet,
   queue: string,
   remember: (cancelled: QueuePause['cancelled']) => Promise<void>,
-): Promise<Pick<PauseReport, 'told' | 'unconfirmed'>> {
+): Promise<Replies> {
   const own = new Set(nodesOf(fleet.members.filter(mayBeAlive)));
   const cancelled = new Map<string, Record<string, unknown>>();
   for (const [node, queues] of await fleet.queuesByNode()) {
@@ -141,28 +137,19 @@ async function cancelConsumers(
   return partitionByReply(nodes, await fleet.request('cancel_consumer', { queue }, nodes));
 }
 
-async function addConsumers(
-  fleet: Fleet,
-  { cancelled, since }: QueuePause,
-): Promise<Pick<PauseReport, 'told' | 'unconfirmed'>> {
+async function addConsumers(fleet: Fleet, { cancelled, since }: QueuePause): Promise<Replies> {
   const pausedSeconds = Date.now() / 1000 - since;
-  const stats = await fleet.request(
-    'stats',
-    {},
-    Object.keys(cancelled).filter((node) => fleet.hasMailbox(node)),
-  );
+  const reachable = Object.keys(cancelled).filter((node) => fleet.hasMailbox(node));
+  const stats = await fleet.request('stats', {}, reachable);
   // A worker whose uptime is shorter than the pause has restarted since it was told `cancel_consumer`. Do not send it
   // `add_consumer`: it now consumes the queues on its new command line, which may deliberately omit this one.
   const isNew = (reply: unknown): boolean => isObjectNotArray(reply) && Number(reply['uptime']) < pausedSeconds - 2;
-  const nodes = Object.keys(cancelled).filter((node) => fleet.hasMailbox(node) && !isNew(stats.get(node)));
+  const nodes = reachable.filter((node) => !isNew(stats.get(node)));
   const replies = await Promise.all(nodes.map((node) => fleet.request('add_consumer', cancelled[node], [node])));
   return partitionByReply(nodes, new Map(replies.flatMap((reply) => [...reply])));
 }
 
-function partitionByReply(
-  nodes: readonly string[],
-  replies: ReadonlyMap<string, unknown>,
-): Pick<PauseReport, 'told' | 'unconfirmed'> {
+function partitionByReply(nodes: readonly string[], replies: ReadonlyMap<string, unknown>): Replies {
   const isOk = (node: string): boolean => Object.hasOwn(replies.get(node) ?? {}, 'ok');
   return { told: nodes.filter(isOk).sort(), unconfirmed: nodes.filter((node) => !isOk(node)).sort() };
 }

@@ -7,7 +7,6 @@
  */
 import { Places, type PurgeWatch } from '../../broker/places/places.ts';
 import type { DetachedList } from '../../broker/places/scripts.ts';
-import { HistoryKeys } from '../../features/history/keys.ts';
 import { MAX_PURGED_IDS, recordPurged } from '../../features/history/purged-tasks.ts';
 import { CHILD_MARK } from '../../protocol/child-ids.ts';
 import { CALL_HEADER } from '../../protocol/origin.ts';
@@ -36,7 +35,7 @@ async function withWatch<Result>(
   run: (places: Places, watch: PurgeWatch) => Promise<Result>,
   signal?: AbortSignal,
 ): Promise<Result> {
-  const { redis, settings, logger } = ports;
+  const { redis, settings, historyKeys, logger } = ports;
   const ends = new PurgedEnds(ports);
   const ids: string[] = [];
   const result = await run(new Places(redis, settings), {
@@ -51,7 +50,7 @@ async function withWatch<Result>(
   });
   await ends.finish();
   // Redis may still be full, which must not make a finished purge fail.
-  await recordPurged(redis, new HistoryKeys(settings.keys), ids).catch((error: unknown) =>
+  await recordPurged(redis, historyKeys, ids).catch((error: unknown) =>
     logger.warn('The purged tasks could not be noted in the history, and will be shown as UNKNOWN', { error }),
   );
   return result;

@@ -4,8 +4,6 @@ import { base64Forms } from '../../broker/places/places.ts';
 import { followCancelled } from '../../canvas/follow-ups/cancelled.ts';
 import { bodyOf } from '../../canvas/unsent-ids.ts';
 import { InvalidTaskError } from '../../errors.ts';
-import { Flags } from '../../features/history/flags.ts';
-import { HistoryKeys } from '../../features/history/keys.ts';
 import { PURGED } from '../../features/jobs/store/lifecycle/finish.ts';
 import { isChildId } from '../../protocol/child-ids.ts';
 import { followersOf } from '../../protocol/followers.ts';
@@ -58,12 +56,11 @@ export class PurgedEnds {
       for (const page of this.#postponed) await this.#end(...page);
       this.#failure ??= unkept;
     }
-    if (this.#failure !== undefined)
+    const error = this.#failure;
+    if (error !== undefined)
       this.#ports.logger.warn(
         'The jobs, chords and chains of purged tasks could not be ended, and may still be waiting',
-        {
-          error: this.#failure,
-        },
+        { error },
       );
   }
 
@@ -103,7 +100,7 @@ export class PurgedEnds {
 
   async #failFollowers({ raw, envelope }: Message): Promise<void> {
     if (!CANVAS_MARKERS.some((marker) => raw.includes(marker))) return;
-    const { redis, settings, config } = this.#ports;
+    const { config, flags } = this.#ports;
     const embed = (await bodyOf(envelope, config))?.embed ?? null;
     if (embed === null) return;
     const { id, group: groupId, groupIndex } = readHeaders(envelope);
@@ -113,7 +110,6 @@ export class PurgedEnds {
     // Only the deleted message linked the rest of the chain to this task. The flags keep that link, so that `why` can
     // name the cause.
     const rest = followersOf(id, groupId, { chain: embed.chain }, MAX_NODES);
-    const flags = new Flags(redis, new HistoryKeys(settings.keys));
     await Promise.allSettled(rest.map((follower) => flags.set('after-purged', follower.id, id)));
   }
 }

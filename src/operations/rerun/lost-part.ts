@@ -11,14 +11,11 @@ import { followCancelled } from '../../canvas/follow-ups/cancelled.ts';
 import { ChordError } from '../../canvas/follow-ups/chord-error.ts';
 import { bodyOf } from '../../canvas/unsent-ids.ts';
 import { TaskRevokedError } from '../../errors.ts';
-import { HistoryKeys } from '../../features/history/keys.ts';
-import { Flags } from '../../features/history/flags.ts';
 import type { Envelope } from '../../protocol/envelope.ts';
 import { exceptionRepr, toWireException, type WireException } from '../../protocol/exceptions.ts';
 import { FAILURE, REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { readHeaders } from '../../protocol/task-message.ts';
 import { withTimeout } from '../../util/async/with-timeout.ts';
-import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 import { storedState, storedStates } from '../state/stored-state.ts';
 import { recordedMessageOf } from './recorded-run.ts';
@@ -54,7 +51,8 @@ export async function chordAwaiting(
   // The worker may have died just after it counted the part's result.
   const parts = await backend.chords.read(groupId);
   if (parts.some(({ taskId, state }) => taskId === id && state === SUCCESS)) return null;
-  return { groupId, bodyId: bodyIdOf(past, groupId) };
+  const named = Iterator.from(past.tasks()).find((task) => task.groupId === groupId && task.bodyId !== undefined);
+  return { groupId, bodyId: named?.bodyId };
 }
 
 /** True if a chord waits for this lost task, and no message is left with which it could complete. */
@@ -75,7 +73,7 @@ export async function failLostPart(
     if (bodyId !== undefined) await backend.store({ taskId: bodyId, state: FAILURE, result: failure });
     await backend.chords.end(groupId, token, 'failed');
   }
-  await new Flags(ports.redis, new HistoryKeys(ports.settings.keys)).set('lost-part', id, groupId);
+  await ports.flags.set('lost-part', id, groupId);
 }
 
 /** Call this before a revoke, because Celery 5.6 then overwrites the stored states. Never rejects. */
@@ -112,12 +110,8 @@ async function failCanvas(ports: OperationsPorts, envelope: Envelope): Promise<b
   const [body, followUps] = await Promise.all([bodyOf(envelope, ports.config), ports.followUps()]);
   if (body === null || !followUps.backend.isEnabled) return false;
   const { id, group: groupId, groupIndex } = readHeaders(envelope);
-  await followCancelled(
-    { id, groupId, groupIndex, headers: envelope.headers, ...body.embed },
-    WORKER_LOST,
-    followUps,
-    FAILURE,
-  );
+  const task = { id, groupId, groupIndex, headers: envelope.headers, ...body.embed };
+  await followCancelled(task, WORKER_LOST, followUps, FAILURE);
   return true;
 }
 
@@ -135,9 +129,4 @@ async function countAsFailed(
   const isCounted = parts.some((each) => each.taskId === taskId);
   if (isCounted && parts.length < ((await chords.size(groupId)) ?? Infinity)) return false;
   return (await chords.add({ ...part, groupIndex: null, state: FAILURE }, token)) === 'complete';
-}
-
-function bodyIdOf(past: Past, groupId: string): string | undefined {
-  for (const task of past.tasks()) if (task.groupId === groupId && task.bodyId !== undefined) return task.bodyId;
-  return undefined;
 }

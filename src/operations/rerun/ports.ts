@@ -3,17 +3,10 @@ import type { DeadLetters } from '../../broker/admin/dead-letters.ts';
 import type { Bindings } from '../../broker/routing/bindings.ts';
 import type { CoreApp } from '../../client/app.ts';
 import type { EventDispatcher } from '../../events/dispatcher.ts';
-import type { TaskMeta } from '../../protocol/result-meta.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 
 export interface HistoryPorts extends OperationsPorts {
   readonly app: CoreApp & { readonly deadLetters: DeadLetters };
   readonly bindings: Bindings;
   readonly events: EventDispatcher;
-}
-
-/** Returns the task's stored result meta, or null if there is no result backend. */
-export async function storedResult(ports: Pick<HistoryPorts, 'backend'>, taskId: string): Promise<TaskMeta | null> {
-  const backend = await ports.backend();
-  return backend.isEnabled ? backend.fetch(taskId) : null;
 }

@@ -31,10 +31,6 @@ export async function recordedMessageOf(
     }
     return true;
   };
-  return {
-    taskName: latest.task,
-    queue: latest.queue,
-    envelope: validateEnvelope(asFirstAttempt(raw)).envelope,
-    discard,
-  };
+  const { envelope } = validateEnvelope(asFirstAttempt(raw));
+  return { taskName: latest.task, queue: latest.queue, envelope, discard };
 }

@@ -12,8 +12,6 @@ import { reopenChords } from '../../canvas/follow-ups/reopen-chords.ts';
 import { unsentTasks, type UnsentTask } from '../../canvas/follow-ups/unsent-tasks.ts';
 import { InputError } from '../../errors.ts';
 import type { Failure, Failures } from '../../features/history/failures.ts';
-import { Flags } from '../../features/history/flags.ts';
-import type { HistoryKeys } from '../../features/history/keys.ts';
 import type { RerunMessage, RerunSource } from '../../features/history/scripts.ts';
 import { decodeEnvelope, encodeEnvelope, type Envelope } from '../../protocol/envelope.ts';
 import { CALL_HEADER, RERUN_HEADER } from '../../protocol/origin.ts';
@@ -31,7 +29,6 @@ import { storedState } from '../state/stored-state.ts';
 import { chordAwaiting, failLostPart } from './lost-part.ts';
 import { lostRunOf, type LostRun } from './lost-run.ts';
 import { whyDiscarded, whyNeverRan, type NeverRanPorts } from './never-ran.ts';
-import { storedResult } from './ports.ts';
 import { recordedMessageOf, type RecordedMessage } from './recorded-run.ts';
 import {
   encodingNotes,
@@ -42,18 +39,16 @@ import {
   type ArgumentChanges,
 } from './rerun-arguments.ts';
 import { savedWork } from '../state/saved-work.ts';
-import type { SourceQueues } from './source-queues.ts';
 import { sendingWith } from '../../tasks/context/passed-headers.ts';
 import { rejectOtherScope, requireScope, resultNote } from './rerun-scope.ts';
 
 /** The searches that the reruns of one request share. */
 export interface Searches {
-  readonly sourceQueues: SourceQueues;
+  readonly sourceQueues: (routingKey: string) => Promise<string[]>;
   readonly deadLetters: Pick<DeadLetterFinder<DeadLetter>, 'find'>;
 }
 
 export interface RerunPorts extends NeverRanPorts, Searches {
-  readonly historyKeys: HistoryKeys;
   readonly failures: Failures;
 }
 
@@ -120,7 +115,8 @@ export async function planRerun(
   changes: Changes,
   isLost = false,
 ): Promise<RerunPlan | RequeuePlan> {
-  const [kept, stored] = await Promise.all([ports.failures.read(taskId), storedResult(ports, taskId)]);
+  const result = ports.backend().then((backend) => (backend.isEnabled ? backend.fetch(taskId) : null));
+  const [kept, stored] = await Promise.all([ports.failures.read(taskId), result]);
   const state = stored?.status ?? PENDING;
   // The state is PENDING if the task's result was ignored or has expired, or if a client died during a rerun.
   const mayHaveFailed = state === FAILURE || state === PENDING;
@@ -188,8 +184,8 @@ async function refuseJob(ports: RerunPorts, taskId: string): Promise<void> {
   if ((await storedState(ports, taskId)).isJob) refuse(taskId, await jobAdvice(ports, taskId));
 }
 
-async function refuseDiscarded({ redis, historyKeys }: RerunPorts, taskId: string): Promise<void> {
-  if ((await new Flags(redis, historyKeys).read('discarded', [taskId])).size > 0)
+async function refuseDiscarded({ flags }: RerunPorts, taskId: string): Promise<void> {
+  if ((await flags.read('discarded', [taskId])).size > 0)
     refuse(taskId, 'its dead letter was discarded. Send it as a new task');
 }
 
@@ -274,12 +270,8 @@ async function fromRecord(
   recorded: RecordedMessage,
   changes: Changes,
 ): Promise<RerunPlan> {
-  const plan = await fromMessage(
-    ports,
-    taskId,
-    { ...recorded, queues: [recorded.queue], source: { kind: 'result', failedAtMs: undefined } },
-    changes,
-  );
+  const source = { kind: 'result', failedAtMs: undefined } as const;
+  const plan = await fromMessage(ports, taskId, { ...recorded, queues: [recorded.queue], source }, changes);
   const endLostRun = async (): Promise<void> => {
     if (!(await recorded.discard())) refuse(taskId, 'a worker is storing its failure now. Try again');
   };
@@ -321,16 +313,15 @@ async function failedCall(
       ? null
       : ((await whyDiscarded(ports, taskId, stored)) ?? (await whyNeverRan(ports, taskId, stored)));
   if (neverRan !== null) refuse(taskId, neverRan);
-  if (callIn(stored) === null) await refuseDiscarded(ports, taskId);
-  return (
-    callIn(stored) ??
-    refuse(
-      taskId,
-      failure?.withoutMessage === 'too-large'
-        ? 'its message was too large to keep: raise celeriac_failed_max_bytes'
-        : 'its arguments are not stored. For Python workers set result_extended = True (django-db stores only their text); ' +
-            'for celeriac workers leave celeriac_keep_failed on. That helps only later tasks, so send this one as a new task',
-    )
+  const call = callIn(stored);
+  if (call !== null) return call;
+  await refuseDiscarded(ports, taskId);
+  refuse(
+    taskId,
+    failure?.withoutMessage === 'too-large'
+      ? 'its message was too large to keep: raise celeriac_failed_max_bytes'
+      : 'its arguments are not stored. For Python workers set result_extended = True (django-db stores only their text); ' +
+          'for celeriac workers leave celeriac_keep_failed on. That helps only later tasks, so send this one as a new task',
   );
 }
 
@@ -402,7 +393,7 @@ async function sourceQueue(
   recorded: string | undefined,
 ): Promise<string | undefined> {
   if (routingKey === null) return recorded;
-  const queues = await ports.sourceQueues.of(routingKey);
+  const queues = await ports.sourceQueues(routingKey);
   if (queues.length === 1) return queues[0];
   if (recorded !== undefined && queues.includes(recorded)) return recorded;
   return refuse(

@@ -13,7 +13,6 @@
 import { FailedResults } from '../../backend/failed-results.ts';
 import { RedisReplyError } from '../../errors.ts';
 import { announceSend } from '../../features/history/announced-sends.ts';
-import { Flags } from '../../features/history/flags.ts';
 import { RerunLock } from '../../features/history/rerun-lock.ts';
 import type { RerunReply } from '../../features/history/scripts.ts';
 import type { ArgumentChanges } from './rerun-arguments.ts';
@@ -82,7 +81,7 @@ async function prepareAndSend(
       const unsentSeconds = plan.source.kind === 'result' ? ports.config.celeriacFailedMaxAge : 0;
       if (!(await lock.begin(unsentSeconds))) refuse(taskId, 'reading its failure took too long. Try again');
       if (backend.isEnabled) await discardSteps(ports, taskId, message.text.toString());
-      await new Flags(ports.redis, ports.historyKeys).set('rerun', taskId, String(Date.now()));
+      await ports.flags.set('rerun', taskId, String(Date.now()));
       const reply = await sendAsPending(results, () => lock.send(message));
       if (reply !== 'sent') refuse(taskId, reply === 'dropped' ? 'its message has just been dropped' : SENT_BY_ANOTHER);
     });

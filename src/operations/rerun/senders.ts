@@ -2,8 +2,6 @@
  * Finds the failed tasks whose work another task repeats. A task that starts over sends its calls anew, so a bulk rerun
  * leaves out what it had sent before, directly or through others.
  */
-import { Flags } from '../../features/history/flags.ts';
-import type { HistoryKeys } from '../../features/history/keys.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
 import { awaitedCalls } from '../../features/jobs/store/access/children.ts';
 import { jobKeys } from '../../features/jobs/store/format/keys.ts';
@@ -22,20 +20,18 @@ export interface Senders {
 }
 
 export async function sendersOf(
-  ports: HistoryPorts & { readonly historyKeys: HistoryKeys },
+  ports: HistoryPorts,
   ids: readonly string[],
   known: (id: string) => TaskRecord | undefined,
 ): Promise<Senders> {
   // Without events, only its result names the parent of a task that failed in Python.
-  const stored = await storedStates(
-    ports,
-    ids.filter((id) => known(id) === undefined),
-  );
+  const unrecorded = ids.filter((id) => known(id) === undefined);
+  const stored = await storedStates(ports, unrecorded);
   const senders = new Map(ids.map((id) => [id, ancestorsOf(id)]));
   const all = [...new Set([...senders.values()].flat())];
   const parents = new Set(ids.flatMap((id) => (isChildId(id) ? (parentOf(id) ?? []) : [])));
   const [rerunAt, replacedJobs, awaited] = await Promise.all([
-    new Flags(ports.redis, ports.historyKeys).read('rerun', all),
+    ports.flags.read('rerun', all),
     jobsThatRanAgain(ports, all),
     callsAwaitedBy(ports, [...parents]),
   ]);

@@ -3,27 +3,20 @@ import { storedBindings } from '../../broker/admin/bound-queues.ts';
 import { matchBindings, type Binding } from '../../broker/routing/bindings.ts';
 import type { HistoryPorts } from './ports.ts';
 
-/** Reading the bindings scans all keys, so an instance does that at most once. Use one for each request. */
-export class SourceQueues {
-  readonly #ports: HistoryPorts;
-  #bindings: Promise<Binding[]> | undefined;
-
-  constructor(ports: HistoryPorts) {
-    this.#ports = ports;
-  }
-
-  /**
-   * Returns the queues to which a message with this routing key may have gone. A result does not name the exchange, so
-   * the bindings of all exchanges count.
-   */
-  async of(routingKey: string): Promise<string[]> {
-    const [{ redis, config }, { keys }] = [this.#ports, this.#ports.settings];
+/**
+ * Returns a function that finds the queues to which a message with a routing key may have gone. A result does not name
+ * the exchange, so the bindings of all exchanges count. Reading them scans all keys, so the function does that at most
+ * once. Use one for each request.
+ */
+export function sourceQueueFinder({ redis, config, settings: { keys } }: HistoryPorts) {
+  let reading: Promise<Binding[]> | undefined;
+  return async (routingKey: string): Promise<string[]> => {
     // Celery addresses a queue on a direct exchange by its name. Usually the exchange has that name too.
     const member = [routingKey, '', routingKey].join(keys.separator);
     if ((await redis.command('SISMEMBER', keys.binding(routingKey), member)) === 1) return [routingKey];
-    const bindings = await (this.#bindings ??= storedBindings(redis, keys, config));
+    const bindings = await (reading ??= storedBindings(redis, keys, config));
     if (bindings.some(({ queue }) => queue === routingKey)) return [routingKey];
     const queues = matchBindings(bindings, undefined, routingKey);
     return queues.length === 0 ? [routingKey] : queues.sort();
-  }
+  };
 }

@@ -5,7 +5,7 @@ import type { WaitingStep } from '../../protocol/waits.ts';
 import { withCommand } from '../../util/values/command-advice.ts';
 import type { Blocker, Facts, WaitsFor } from './task-location.ts';
 
-type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
+export type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
 
 /** Only the message of the earlier step names such a task, and a Python worker acknowledges it early by default. */
 const UNSEEN_MEMBER =

@@ -5,7 +5,6 @@
 import type { ArrivingMessage, DeferredMessage, Found, HeldMessage, QueuedMessage } from '../../broker/places/place.ts';
 import { Places } from '../../broker/places/places.ts';
 import type { SearchOptions, SearchProgress } from '../../broker/places/search.ts';
-import { HistoryKeys } from '../../features/history/keys.ts';
 import { readPurged } from '../../features/history/purged-tasks.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
 import type { Fleet } from '../base/fleet.ts';
@@ -67,7 +66,7 @@ export async function collectEvidence(
   // A task that no longer waits may have ended since the caller read its state.
   const unread = ids.filter((id) => unplaced.has(id) || !known?.stored.has(id));
   const states = new Map([...(known?.stored ?? []), ...(await storedStates(ports, unread))]);
-  const purged = await readPurged(redis, new HistoryKeys(settings.keys), [...unplaced]);
+  const purged = await readPurged(redis, ports.historyKeys, [...unplaced]);
   const isLocated = (id: string): boolean =>
     !unplaced.has(id) || nearestReport(reports, id) !== undefined || states.get(id)?.outcome === 'SUCCESS';
   const past = excerpt !== undefined && ids.every(isLocated) ? NO_PAST : await (excerpt ?? ports.past)();

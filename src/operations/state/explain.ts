@@ -4,10 +4,8 @@ import { isRevokeReason } from '../../features/history/verdict.ts';
 import { cutText } from '../../util/values/cut-text.ts';
 import { chordProgress, counted, joined, say, type CountedText, type Text } from '../base/counted-text.ts';
 import { describeNeeded } from '../base/needed-worker.ts';
-import type { Blocker, Facts, WaitsFor, Whereabouts } from './task-location.ts';
-import { advice } from './advice.ts';
-
-type Of<Kind> = Extract<WaitsFor, { kind: Kind }>;
+import type { Blocker, Facts, Whereabouts } from './task-location.ts';
+import { advice, type Of } from './advice.ts';
 
 /** Maximum number of a chord's unfinished header tasks that the summary lists by id. */
 const MAX_LISTED_PARTS = 5;
@@ -198,17 +196,8 @@ function obstacle({ waitsFor, consumers, taskName, blockedBy }: Facts): Text {
   }
 }
 
-function limit({
-  reason,
-  name,
-  key,
-  concurrency,
-  running,
-  reserved,
-  holders,
-  rate,
-  postponedUntil,
-}: Of<'limit'>): Text {
+function limit(waitsFor: Of<'limit'>): Text {
+  const { reason, name, key, concurrency, running, reserved, holders, rate, postponedUntil } = waitsFor;
   if (reason === 'token') return 'a worker with a free slot whose rate_limit lets it start';
   if (reason === 'unsorted') return 'an earlier message that a worker has taken, and that may have the same key';
   const named = (state: 'running' | 'reserved', total: number): Text => {

@@ -3,8 +3,6 @@
  * the job's status.
  */
 import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
-import { HistoryKeys } from '../../features/history/keys.ts';
-import { Flags } from '../../features/history/flags.ts';
 import { maskedText } from '../../util/values/masked-text.ts';
 import type { HistoryState } from '../../features/history/record.ts';
 import { isRevokeReason, type StateReason } from '../../features/history/verdict.ts';
@@ -45,7 +43,7 @@ export interface StoredState {
   readonly parentId: string | null;
 }
 
-type Ports = Pick<OperationsPorts, 'backend' | 'config' | 'redis' | 'settings'>;
+type Ports = Pick<OperationsPorts, 'backend' | 'config' | 'flags'>;
 
 const NO_STATE: StoredState = {
   state: null,
@@ -76,7 +74,6 @@ export async function storedState(ports: Ports, id: string): Promise<StoredState
   return (await storedStates(ports, [id])).get(id) ?? NO_STATE;
 }
 
-/** Returns the stored state of each of the tasks. */
 export async function storedStates(ports: Ports, ids: readonly string[]): Promise<Map<string, StoredState>> {
   const states = new Map(ids.map((id) => [id, NO_STATE]));
   const backend = await ports.backend();
@@ -89,7 +86,7 @@ export async function storedStates(ports: Ports, ids: readonly string[]): Promis
       if (!(meta instanceof Error)) states.set(chunk[at] as string, stateOf(meta, jobs?.[at], ports));
   }
   const expired = ids.filter((id) => states.get(id)?.revokeReason === 'expired');
-  const revoked = await new Flags(ports.redis, new HistoryKeys(ports.settings.keys)).read('revoked', expired);
+  const revoked = await ports.flags.read('revoked', expired);
   for (const id of revoked.keys()) states.set(id, { ...(states.get(id) as StoredState), revokeReason: null });
   return states;
 }

@@ -19,6 +19,10 @@ export const CONFIRM_AFTER_MS = 600;
 /** Default number of messages to scan in each list. */
 export const MAX_MESSAGES = 100_000;
 
+export async function fullSearch(fleet: Fleet) {
+  return { queues: await fleet.allQueues(), otherQueues: true, maxCount: MAX_MESSAGES };
+}
+
 /**
  * Returns the states of the tasks, and the time spent on searches in Redis. A task can move while the sources are asked
  * one after another, so a task that is newly found nowhere is searched for a second time, in all queues.

@@ -2,8 +2,6 @@
 import { BROWSED_PLACES, Browser, type Browsed } from '../../broker/places/browser.ts';
 import { literalPartOf } from '../../broker/places/places.ts';
 import { expire } from '../../broker/places/reschedule.ts';
-import { HistoryKeys } from '../../features/history/keys.ts';
-import { Flags } from '../../features/history/flags.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import { Fleet } from '../base/fleet.ts';
 import type { OperationsPorts } from '../base/ports.ts';
@@ -76,13 +74,12 @@ export async function expireWaiting(
   onProgress?: (seconds: number) => Promise<void>,
 ): Promise<string[]> {
   const missing = new Set(ids);
-  const flags = new Flags(ports.redis, new HistoryKeys(ports.settings.keys));
   let startedAt: number | undefined;
   for await (const hits of search(ports, ids, queue, BROWSED_PLACES)) {
     for (const { message } of hits) missing.delete(message.taskId as string);
     // A message of protocol 1 has its expiry time in the body.
     const editable = hits.filter(({ message }) => message.taskName !== null);
-    await Promise.all(editable.map(({ message }) => flags.set('revoked', message.taskId as string)));
+    await Promise.all(editable.map(({ message }) => ports.flags.set('revoked', message.taskId as string)));
     await Promise.all(editable.map((hit) => expire(ports.redis, ports.settings, hit)));
     const seconds = (performance.now() - (startedAt ??= performance.now())) / 1000;
     if (missing.size === 0 || seconds >= timeout) break;

@@ -24,6 +24,7 @@ import { WAITING_STATES } from '../base/task-places.ts';
 import { describeWaiting, isEarly, type WaitingState, type WaitingTask } from './waiting-task.ts';
 import { hasExpired } from '../base/expiry.ts';
 import { checkFilter, type FilterFields } from '../../util/values/filter.ts';
+import { byFrequency } from '../../util/values/frequency.ts';
 
 export interface WaitingQuery {
   /** @defaultValue all queues */
@@ -118,16 +119,11 @@ export async function listWaiting(ports: ListPorts, query: WaitingQuery = {}): P
   const places = state === undefined ? BROWSED_PLACES : PLACES_OF[state];
   // No worker parks the scheduled messages of a paused queue, so its lists must be searched for them too.
   const hasEarlyQueued = state === 'scheduled' && queues.some((name) => paused.has(name));
+  const ofLimit =
+    limitName === undefined ? undefined : { name: limitName, key: limitKey, mask: keyMaskOf(config, ports.tasks) };
   const chunks = new Browser(redis, settings).read({
     queues,
-    waitLists:
-      limitName === undefined
-        ? undefined
-        : await waitListsOf(redis, settings.keys, queues, {
-            name: limitName,
-            key: limitKey,
-            mask: keyMaskOf(ports.config, ports.tasks),
-          }),
+    waitLists: ofLimit && (await waitListsOf(redis, settings.keys, queues, ofLimit)),
     otherQueues: queue === undefined,
     places: (hasEarlyQueued ? [...places, 'queued' as const] : places).filter(
       (place) => problem !== 'abandoned' || place === 'held',
@@ -199,15 +195,11 @@ export async function countWaitingInWorkers(ports: OperationsPorts): Promise<Map
 /** Estimates which tasks fill a queue, from up to 500 evenly spaced messages. */
 export async function sampleQueue({ redis, settings }: OperationsPorts, queue: string): Promise<QueueSample> {
   const { total, names } = await new Browser(redis, settings).sample(queue);
-  const counts = new Map<string | null, number>();
-  for (const name of names) counts.set(name, (counts.get(name) ?? 0) + 1);
   return {
     total,
     sampled: names.length,
     isSample: names.length < total,
-    names: [...counts]
-      .map(([name, count]) => ({ name, count, share: count / names.length }))
-      .sort((a, b) => b.count - a.count),
+    names: byFrequency(names).map(([name, count]) => ({ name, count, share: count / names.length })),
   };
 }
 
@@ -222,12 +214,8 @@ function literalsOf({ name = '', search = '' }: WaitingQuery): string[] {
 }
 
 /** The predicate also takes the name under which a task is registered, which differs if it has a `shadow` name. */
-function matcherOf({
-  state,
-  name,
-  search,
-  problem,
-}: WaitingQuery): (task: WaitingTask, registered: string | null) => boolean {
+function matcherOf(query: WaitingQuery): (task: WaitingTask, registered: string | null) => boolean {
+  const { state, name, search, problem } = query;
   const pattern = name === undefined ? undefined : globToRegExp(name);
   const wanted = search?.toLowerCase();
   const states: readonly string[] = state === 'due' ? PLACES_OF.due : state === undefined ? WAITING_STATES : [state];

@@ -5,12 +5,12 @@ import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
 import type { Config } from '../../config/config.ts';
 import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
 import { maskedText } from '../../util/values/masked-text.ts';
-import { parseIso8601 } from '../../protocol/values/iso8601.ts';
 import { textOrNull } from '../../util/values/text-or-null.ts';
 import type { ArgumentMask } from '../base/secret-arguments.ts';
 import type { WAITING_STATES } from '../base/task-places.ts';
 import { scopeField } from '../../protocol/scope.ts';
 import { waitsOf, type WaitingStep } from '../../protocol/waits.ts';
+import { timeIn } from '../base/message-times.ts';
 
 export type WaitingState = (typeof WAITING_STATES)[number];
 
@@ -56,9 +56,7 @@ export interface WaitingTask {
 /** Matches the marks that Celery's `saferepr` leaves where it has cut a string, a container or a nesting level. */
 const CUT = /\.\.\.['")\]}]/u;
 
-function etaMsOf({ envelope }: Browsed['message']): number | null {
-  return parseIso8601(textOrNull(envelope.headers['eta']) ?? '')?.epochMs ?? null;
-}
+const etaMsOf = (message: Browsed['message']): number | null => timeIn(message, 'eta')?.getTime() ?? null;
 
 /** True if the message's ETA has not come yet. */
 export const isEarly = (message: Browsed['message']): boolean => (etaMsOf(message) ?? 0) > Date.now();

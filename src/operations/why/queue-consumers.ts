@@ -6,42 +6,31 @@ import type { Fleet } from '../base/fleet.ts';
 import { neededWorker, type NeededWorker } from '../base/needed-worker.ts';
 import type { OperationsPorts } from '../base/ports.ts';
 
-export class QueueConsumers {
-  readonly #ports: OperationsPorts;
-  readonly #fleet: Fleet;
-  readonly #message: Found;
-  readonly #names: readonly string[];
-  #replies: Promise<Map<string, unknown>> | undefined;
+/** @param names - the consumers, which are asked once, and only on demand */
+export function queueConsumers(ports: OperationsPorts, fleet: Fleet, message: Found, names: readonly string[]) {
+  const { queue, taskName } = message;
+  const args = { builtins: true, taskinfoitems: [OBSTACLE_ATTRIBUTE] };
+  const reachable = names.filter((node) => fleet.hasMailbox(node));
+  let asking: Promise<Map<string, unknown>> | undefined;
+  /** Returns each consumer's reply to `registered`, or undefined. */
+  const ask = async (): Promise<Map<string, unknown>> => {
+    const replies = await (asking ??= fleet.request('registered', args, reachable));
+    return new Map(names.map((node) => [node, replies.get(node)]));
+  };
+  return {
+    /** Returns the kind of worker that the task needs, or null if a consumer has it or may have it. */
+    async neededWorker(): Promise<NeededWorker | null> {
+      const task = neededTask(message);
+      return task === null ? null : neededWorker(ports, { queue, task }, await ask());
+    },
 
-  constructor(ports: OperationsPorts, fleet: Fleet, message: Found, names: readonly string[]) {
-    this.#ports = ports;
-    this.#fleet = fleet;
-    this.#message = message;
-    this.#names = names;
-  }
-
-  /** Returns the kind of worker that the task needs, or null if a consumer has it or may have it. */
-  async neededWorker(): Promise<NeededWorker | null> {
-    const [{ queue }, task] = [this.#message, neededTask(this.#message)];
-    return task === null ? null : neededWorker(this.#ports, { queue, task }, await this.#ask());
-  }
-
-  /** Returns an entry for each consumer that may have the task. It is null if the consumer does not say. */
-  async obstacles(): Promise<(Obstacle | null)[]> {
-    const { taskName: task } = this.#message;
-    if (task === null) return this.#names.map(() => null);
-    const needed = neededTask(this.#message) ?? task;
-    return [...(await this.#ask()).values()]
-      .filter((reply) => !Array.isArray(reply) || registeredNames(reply).includes(needed))
-      .map((reply) => obstacleIn(reply, task));
-  }
-
-  /** Returns each consumer's reply to `registered`, or undefined. The consumers are asked once. */
-  #ask(): Promise<Map<string, unknown>> {
-    const reachable = this.#names.filter((node) => this.#fleet.hasMailbox(node));
-    this.#replies ??= this.#fleet
-      .request('registered', { builtins: true, taskinfoitems: [OBSTACLE_ATTRIBUTE] }, reachable)
-      .then((replies) => new Map(this.#names.map((node) => [node, replies.get(node)])));
-    return this.#replies;
-  }
+    /** Returns an entry for each consumer that may have the task. It is null if the consumer does not say. */
+    async obstacles(): Promise<(Obstacle | null)[]> {
+      if (taskName === null) return names.map(() => null);
+      const needed = neededTask(message) ?? taskName;
+      return [...(await ask()).values()]
+        .filter((reply) => !Array.isArray(reply) || registeredNames(reply).includes(needed))
+        .map((reply) => obstacleIn(reply, taskName));
+    },
+  };
 }

@@ -6,7 +6,6 @@ import { neededTask, type DeferredMessage, type Found, type QueuedMessage } from
 import { LONG_EXPIRED } from '../../broker/places/reschedule.ts';
 import type { SearchOptions } from '../../broker/places/search.ts';
 import { MAX_TEXT_LENGTH } from '../../features/history/changes.ts';
-import { HistoryKeys } from '../../features/history/keys.ts';
 import { maskedText } from '../../util/values/masked-text.ts';
 import { FAILURE, PENDING, REVOKED, SUCCESS } from '../../protocol/states.ts';
 import { pause } from '../../util/async/sleep.ts';
@@ -24,7 +23,7 @@ import { withAwaitedSteps } from './awaited-steps.ts';
 import { hasEndedWait, resumeHold, versionHold, type JobHold } from './held-job.ts';
 import { failedBefore } from '../workflow/inherited-failure.ts';
 import { predecessorsOf } from '../workflow/predecessors.ts';
-import { QueueConsumers } from './queue-consumers.ts';
+import { queueConsumers } from './queue-consumers.ts';
 import { stallAdvice } from './stall-advice.ts';
 import { schedulerOf } from '../base/worker-reports.ts';
 import { storedState, type StoredState } from '../state/stored-state.ts';
@@ -62,9 +61,9 @@ export async function why(ports: OperationsPorts, taskId: string, options: WhyOp
 }
 
 /** True if a client has reset the task's result for a rerun, and has not sent the task. */
-async function hasUnsentRerun({ redis, settings }: OperationsPorts, { taskId, place, state }: Facts): Promise<boolean> {
+async function hasUnsentRerun(ports: OperationsPorts, { taskId, place, state }: Facts): Promise<boolean> {
   if (state !== PENDING || (place !== 'ended' && place !== 'unknown')) return false;
-  return (await redis.command('EXISTS', new HistoryKeys(settings.keys).unsentRerun(taskId))) === 1;
+  return (await ports.redis.command('EXISTS', ports.historyKeys.unsentRerun(taskId))) === 1;
 }
 
 class TaskLocator {
@@ -127,22 +126,18 @@ class TaskLocator {
         (isTaken(message)
           ? await this.#taken(message, evidence, isLast)
           : await this.#withoutMessage(evidence, verdict, isLast)));
+    if (located === null) return null;
     const scope = scopeField(this.#ports.config, message?.envelope.headers ?? evidence.task?.scope);
-    return (
-      located && {
-        ...factsIn(evidence, verdict),
-        ...scope,
-        ...located,
-        gaveUp: located.place === 'unknown' ? gaveUp : [],
-      }
-    );
+    return { ...factsIn(evidence, verdict), ...scope, ...located, gaveUp: located.place === 'unknown' ? gaveUp : [] };
   }
 
   /** Describes a task whose message is waiting in Redis and has not been taken by a worker. */
   async #waiting(message: QueuedMessage | DeferredMessage, stored: StoredState): Promise<Located> {
-    const [consumers, isInRevoked] = await Promise.all([
+    const { config, redis, settings } = this.#ports;
+    const [consumers, isInRevoked = false] = await Promise.all([
       this.#fleet.consumersOf(message.queue),
-      this.#isRevoked(message),
+      // The stored revokes can match the task's id or one of its stamps.
+      revokedStore(config, redis, settings.keys)?.hasMessage(message),
     ]);
     if (stored.outcome === 'PAUSED') return { place: 'paused', waitsFor: { kind: 'job-resume' }, consumers };
     // This is a job (a pausable task) that was paused and then resumed under a new id. The message just found is a
@@ -159,7 +154,7 @@ class TaskLocator {
   async #waitReason(message: QueuedMessage | DeferredMessage, consumers: readonly string[]): Promise<Located> {
     const { redis, settings } = this.#ports;
     const isPaused = (await new PausedQueues(redis, settings.keys).get(message.queue)) !== null;
-    const asked = new QueueConsumers(this.#ports, this.#fleet, message, isPaused ? [] : consumers);
+    const asked = queueConsumers(this.#ports, this.#fleet, message, isPaused ? [] : consumers);
     const own = await waitReason(this.#ports, message, () => asked.obstacles());
     const isEarly = own.waitsFor.kind === 'time' && own.waitsFor.until.getTime() > Date.now();
     const eta = timeIn(message, 'eta');
@@ -186,12 +181,6 @@ class TaskLocator {
     if (needs === null) return own;
     const isUnreadable = neededTask(message) === ANY_PYTHON_TASK;
     return { ...own, waitsFor: { kind: 'consumer', needs, ...(isUnreadable && { isUnreadable }) } };
-  }
-
-  /** True if the revokes stored in Redis match the task's id or one of its stamps. */
-  async #isRevoked(message: Found): Promise<boolean> {
-    const { config, redis, settings } = this.#ports;
-    return (await revokedStore(config, redis, settings.keys)?.hasMessage(message)) ?? false;
   }
 
   /** Locates a task whose message was taken by a worker according to Redis, although no worker lists it. */

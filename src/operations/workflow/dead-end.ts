@@ -3,7 +3,7 @@ import { OPEN_STATES, type TaskRecord } from '../../features/history/record.ts';
 import { Fleet } from '../base/fleet.ts';
 import type { Past } from '../base/past.ts';
 import type { OperationsPorts } from '../base/ports.ts';
-import { MAX_MESSAGES, survey } from '../state/survey.ts';
+import { survey, fullSearch } from '../state/survey.ts';
 import { predecessorsOf } from './predecessors.ts';
 
 /** True for the states that `Ignore` and `Reject` leave in the history. */
@@ -14,7 +14,7 @@ export function lacksOutcome(state: string | undefined): state is 'IGNORED' | 'R
 /** Returns true if the task has no outcome, and nothing is left that could run it again. Searches all queues. */
 export async function isDeadEnd(ports: OperationsPorts, id: string): Promise<boolean> {
   const fleet = await Fleet.open(ports);
-  const search = { queues: await fleet.allQueues(), otherQueues: true, maxCount: MAX_MESSAGES };
+  const search = await fullSearch(fleet);
   const found = (await survey(ports, fleet, [id], search)).surveyed.get(id);
   if (found === undefined || !lacksOutcome(found.verdict?.state)) return false;
   const { gaveUp, past } = found.evidence;

@@ -1,8 +1,6 @@
 /** Finds the earlier task of a workflow whose failure is stored under the id of a task that has not run. */
 import { isDeepStrictEqual } from 'node:util';
 import type { SearchOptions } from '../../broker/places/search.ts';
-import { Flags } from '../../features/history/flags.ts';
-import { HistoryKeys } from '../../features/history/keys.ts';
 import type { TaskRecord } from '../../features/history/record.ts';
 import type { TaskMeta } from '../../protocol/result-meta.ts';
 import { parseIso8601 } from '../../protocol/values/iso8601.ts';
@@ -29,7 +27,7 @@ export async function failedBefore(
 ): Promise<Blocker | undefined> {
   const { worker, isJob, parentId, doneAtMs, exception } = await storedState(ports, id);
   if (worker !== null || isJob || excerpt.task(id) !== undefined) return undefined;
-  const flags = new Flags(ports.redis, new HistoryKeys(ports.settings.keys));
+  const { flags } = ports;
   // A discard erases the failure, which was the only sign of the run if its worker sends no events.
   if ((await flags.read('discarded', [id])).size > 0) return undefined;
   const before = await predecessorsOf(ports, fleet, search, id, excerpt);

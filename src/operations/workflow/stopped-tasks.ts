@@ -3,7 +3,6 @@
  * cancelled jobs, and of the failed tasks that celeriac workers keep.
  */
 import { readMessage, type Message } from '../../broker/places/place.ts';
-import { HistoryKeys } from '../../features/history/keys.ts';
 import type { JobStore } from '../../features/jobs/store/access/store.ts';
 import { FIELD, type MessageRecord } from '../../features/jobs/store/format/record.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
@@ -28,8 +27,8 @@ const FILTER_FIELDS = defineScript({
 
 /** Yields the kept messages of failed tasks that contain one of the texts. */
 export async function* failedMessages(ports: OperationsPorts, texts: readonly string[]): AsyncGenerator<Message> {
-  const { redis, settings } = ports;
-  const { failed, failedIndex } = new HistoryKeys(settings.keys);
+  const { redis } = ports;
+  const { failed, failedIndex } = ports.historyKeys;
   for await (const ids of matching(redis, failedIndex, (id) => [failed, `m:${id}`], texts))
     for (const raw of (await redis.command('HMGET', failed, ...ids.map((id) => `m:${id}`))) as (string | null)[]) {
       const message = raw === null ? null : readMessage(raw);

@@ -1,13 +1,11 @@
 /** Implements `app.history.workflow()`: the tasks of a workflow with their states, and what blocks it. */
-import { HistoryKeys } from '../../features/history/keys.ts';
-import { Flags } from '../../features/history/flags.ts';
 import { series } from '../../features/jobs/store/resumes/current-job.ts';
 import { failedPartOf } from '../../protocol/exceptions.ts';
 import { pluralize } from '../../util/values/pluralize.ts';
 import { chordProgress, counted, joined, say, type CountedText, type Text } from '../base/counted-text.ts';
 import { Fleet } from '../base/fleet.ts';
 import { jobStoreOf, type OperationsPorts } from '../base/ports.ts';
-import { MAX_MESSAGES, survey, type Surveyed } from '../state/survey.ts';
+import { MAX_MESSAGES, survey, fullSearch, type Surveyed } from '../state/survey.ts';
 import type { Node, WorkflowGraph } from './workflow-graph.ts';
 import { WorkflowSearch } from './workflow-search.ts';
 import type { Unknown, Workflow, WorkflowChord, WorkflowTask } from './workflow-types.ts';
@@ -20,8 +18,8 @@ const LOST_PART_NOTE = 'Its first run was lost with its worker, so its chord has
 export async function workflow(ports: OperationsPorts, id: string): Promise<Workflow> {
   if (typeof id !== 'string' || id === '') throw new TypeError('workflow() needs the id of a task');
   const [fleet, past] = await Promise.all([Fleet.open(ports), ports.past()]);
-  const queues = await fleet.allQueues();
-  const search = new WorkflowSearch(ports, fleet, { queues, otherQueues: true, maxCount: MAX_MESSAGES });
+  const scope = await fullSearch(fleet);
+  const search = new WorkflowSearch(ports, fleet, scope);
   await search.run(id, past);
   const { graph } = search;
   const isDone = ({ id: taskId, groupId }: Node): number =>
@@ -33,10 +31,10 @@ export async function workflow(ports: OperationsPorts, id: string): Promise<Work
   );
   const nodes = all.filter((node) => kept.has(node));
   const ids = nodes.map((node) => node.id);
-  const { surveyed } = await survey(ports, fleet, ids, { queues });
+  const { surveyed } = await survey(ports, fleet, ids, scope);
   const chords = chordsOf(graph);
   const partIds = nodes.flatMap((node) => (node.groupId === null ? [] : node.id));
-  const flags = await new Flags(ports.redis, new HistoryKeys(ports.settings.keys)).read('lost-part', partIds);
+  const flags = await ports.flags.read('lost-part', partIds);
   // The ids of a part and of its chord can be used again.
   const hasFailedChord = (partId: string, groupId: string): boolean =>
     graph.nodes.get(partId)?.groupId === groupId &&

@@ -2,7 +2,7 @@
 import { Leases } from '../../../broker/leases/leases.ts';
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import type { RedisPort } from '../../../redis/base/port.ts';
-import { COUNT_WAITING, READ_PERMITS, READ_RETAINED } from './scripts.ts';
+import { READ_PERMITS, READ_RETAINED } from './scripts.ts';
 import { admissionKeys } from '../keys.ts';
 
 export interface PermitHolder {
@@ -18,11 +18,7 @@ export interface PermitHolder {
 /** Returns the holders by limit key. A permit that changes hands during the call can be missed or listed twice. */
 export async function permitHolders(redis: RedisPort, keys: BrokerKeys): Promise<Map<string, PermitHolder[]>> {
   const holders = new Map<string, PermitHolder[]>();
-  const add = (limitKey: string, holder: PermitHolder): void => {
-    const known = holders.get(limitKey);
-    if (known === undefined) holders.set(limitKey, [holder]);
-    else known.push(holder);
-  };
+  const add = (limitKey: string, holder: PermitHolder): number => holders.getOrInsert(limitKey, []).push(holder);
   const owners = (await redis.command('SMEMBERS', admissionKeys.permitOwners(keys))) as string[];
   const { livenessOf } = await Leases.of(redis).read(keys);
   const permits = await Promise.all(owners.map((owner) => READ_PERMITS.run(redis, keys, owner)));
@@ -45,11 +41,6 @@ export async function retainedPermits(redis: RedisPort, keys: BrokerKeys): Promi
     cursor = page.cursor;
   } while (cursor !== '0');
   return retained;
-}
-
-/** Returns the number of messages that wait for a limit key in a queue. */
-export function countWaiting(redis: RedisPort, keys: BrokerKeys, queue: string, limitKey: string): Promise<number> {
-  return COUNT_WAITING.run(redis, keys, queue, limitKey);
 }
 
 /** Maximum number of holders that a report lists for one limit key. */

@@ -126,11 +126,7 @@ export function isPartOf(limitKey: string, { name, key, mask }: LimitChoice): bo
 }
 
 /** Returns the current config of a limit, or undefined if no limit has this name. */
-export async function readLimitConfig(
-  redis: RedisPort,
-  keys: BrokerKeys,
-  name: string,
-): Promise<LimitConfig | undefined> {
+export async function readLimitConfig(redis: RedisPort, keys: BrokerKeys, name: string) {
   const text = (await redis.command('HGET', admissionKeys.limits(keys), name)) as string | null;
   return text === null ? undefined : parseStoredConfig(text);
 }
@@ -157,7 +153,7 @@ export async function changeLimitConfig(
   name: string,
   change: { readonly [Part in keyof LimitConfig]: LimitConfig[Part] | undefined } | null,
 ): Promise<boolean> {
-  const before = (await readLimitConfig(redis, keys, name)) as (LimitConfig & { readonly given?: string }) | undefined;
+  const before = await readLimitConfig(redis, keys, name);
   if (before === undefined) return false;
   const { given = '{}' } = before;
   const after = change === null ? (JSON.parse(given) as LimitConfig) : { ...before, ...change };

@@ -119,9 +119,6 @@ function zeroHint(value: unknown): string {
 }
 
 function describeValue(value: unknown): string {
-  return typeof value === 'string'
-    ? JSON.stringify(value.slice(0, 80))
-    : typeof value === 'number'
-      ? String(value)
-      : `a ${typeof value}`;
+  if (typeof value === 'string') return JSON.stringify(value.slice(0, 80));
+  return typeof value === 'number' ? String(value) : `a ${typeof value}`;
 }

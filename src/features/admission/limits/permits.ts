@@ -223,14 +223,11 @@ export class Permits implements OwnedResources {
   }
 
   async #releaseAlone(chunk: readonly PendingRelease[]): Promise<void> {
-    const byInstance = new Map<string, PermitRelease[]>();
-    for (const { permit, use } of chunk) {
-      const [instance = '', name = ''] = permit.split('/');
-      const releases = byInstance.getOrInsertComputed(instance, () => []);
-      releases.push({ name, ...use });
-    }
     try {
-      for (const [instance, releases] of byInstance) await this.#releaseFor(instance, releases, false);
+      for (const [instance, own] of Map.groupBy(chunk, ({ permit }) => permitOwner(permit))) {
+        const releases = own.map(({ permit, use }) => ({ name: permitName(permit), ...use }));
+        await this.#releaseFor(instance, releases, false);
+      }
     } catch {
       // The release failed, so Redis still counts these tasks against their limits. The error can be ignored: the
       // reconciler releases leftover permits or, if this worker has exited, another worker's `maintain` does.

@@ -94,6 +94,15 @@ const MAX_POLL_MS = 5000;
 
 export class WaitLists implements WaitListSource {
   readonly permits: Permits;
+  dueAt = 0;
+  fairQueues: ReadonlySet<string>;
+  fairPending = 0;
+  /**
+   * Number of messages whose limit check in Redis is in progress. Messages from `fairBy` queues are not counted,
+   * because most of them will have to wait.
+   */
+  admitting = 0;
+  displaced = 0;
   readonly #options: WaitListsOptions;
   readonly #calls: IdempotentCalls;
   readonly #closed = new AbortController();
@@ -107,12 +116,7 @@ export class WaitLists implements WaitListSource {
    */
   #unknownTasks: readonly string[] = [];
   #permitNumber = 0;
-  #admitting = 0;
-  #fairPending = 0;
-  #fairQueues: ReadonlySet<string>;
   #fullUntil = 0;
-  #displaced = 0;
-  #dueAt = 0;
   /**
    * True if this worker has freed capacity of a limit that messages wait for, and has not notified the other workers.
    */
@@ -124,7 +128,7 @@ export class WaitLists implements WaitListSource {
 
   constructor(options: WaitListsOptions) {
     this.#options = options;
-    this.#fairQueues = new Set(options.fairQueues);
+    this.fairQueues = new Set(options.fairQueues);
     const { redis, settings, logger, channel } = options;
     const closed = this.#closed.signal;
     this.#calls = new IdempotentCalls({ redis, keys: settings.keys, logger, instance: channel.instance, closed });
@@ -141,37 +145,13 @@ export class WaitLists implements WaitListSource {
     });
   }
 
-  get dueAt(): number {
-    return this.#dueAt;
-  }
-
   get capacity(): number {
-    return this.#options.free() - this.#admitting;
-  }
-
-  get fairQueues(): ReadonlySet<string> {
-    return this.#fairQueues;
-  }
-
-  get fairPending(): number {
-    return this.#fairPending;
-  }
-
-  /**
-   * Number of messages whose limit check in Redis is in progress. Messages from `fairBy` queues are not counted,
-   * because most of them will have to wait.
-   */
-  get admitting(): number {
-    return this.#admitting;
+    return this.#options.free() - this.admitting;
   }
 
   /** True if the worker recently had no free slot, so a prefetched message would be moved to a wait list in Redis. */
   get isFull(): boolean {
     return Date.now() < this.#fullUntil;
-  }
-
-  get displaced(): number {
-    return this.#displaced;
   }
 
   get limited(): string {
@@ -205,8 +185,8 @@ export class WaitLists implements WaitListSource {
     if (this.#idleness.isIdle) this.restoreLimits().catch(() => undefined);
     this.#idleness.end();
     admission.delivery.isCheckingLimit = true;
-    if (this.#fairQueues.has(admission.delivery.queue)) this.#fairPending += 1;
-    else this.#admitting += 1;
+    if (this.fairQueues.has(admission.delivery.queue)) this.fairPending += 1;
+    else this.admitting += 1;
     this.#admissions.add(admission);
   }
 
@@ -227,8 +207,8 @@ export class WaitLists implements WaitListSource {
     this.#hasUnannouncedOpening = false;
     // Clear the time of the next poll before the script runs, not after it. If another worker announces free capacity
     // meanwhile, `poll` sets the time to 0 (poll now), and clearing it afterwards would lose that request.
-    this.#dueAt = Infinity;
-    const displaced = this.#displaced;
+    this.dueAt = Infinity;
+    const displaced = this.displaced;
     const worker = {
       instance,
       maxCount,
@@ -245,8 +225,8 @@ export class WaitLists implements WaitListSource {
     const reply = await polling.catch((error: unknown) => {
       this.#isPolling = false;
       refundUnused(tokens, worker.tokens, []);
-      this.#dueAt = Date.now() + MAX_POLL_MS;
-      this.#displaced = 0;
+      this.dueAt = Date.now() + MAX_POLL_MS;
+      this.displaced = 0;
       declined();
       throw error;
     });
@@ -265,8 +245,8 @@ export class WaitLists implements WaitListSource {
     if ((pauseMs <= 1 && taken.length >= free()) || (hasLeftSome && hadUnannouncedOpening)) void this.#notifyPeers();
     const nextMs = Math.min(pauseMs, MAX_POLL_MS, ...waitingForToken.map((task) => tokens.msUntilToken(task)));
     // Messages that were displaced during the call are still there.
-    this.#displaced -= pauseMs <= 1 && taken.length > 0 ? Math.min(taken.length, displaced) : displaced;
-    this.#dueAt = this.#displaced > 0 ? 0 : Math.min(this.#dueAt, Date.now() + Math.max(nextMs, MIN_POLL_MS));
+    this.displaced -= pauseMs <= 1 && taken.length > 0 ? Math.min(taken.length, displaced) : displaced;
+    this.dueAt = this.displaced > 0 ? 0 : Math.min(this.dueAt, Date.now() + Math.max(nextMs, MIN_POLL_MS));
     if (started.length === 0) declined();
     return taken.map(({ number, field, permit, entry }) => ({
       queue: queueOf(number),
@@ -283,7 +263,7 @@ export class WaitLists implements WaitListSource {
 
   /** Schedules an immediate poll of the wait lists, because a waiting message may now be able to start. */
   poll(): void {
-    this.#dueAt = 0;
+    this.dueAt = 0;
     this.#options.channel.poll();
   }
 
@@ -293,7 +273,7 @@ export class WaitLists implements WaitListSource {
     if (hasWork || this.#hasWaiters || this.permits.areInUse) idleness.end();
     else idleness.countCheck();
     // The check has shown that nothing waits, so it replaces the next poll.
-    if (idleness.isIdle && this.#dueAt > Date.now()) this.#dueAt = Date.now() + 1.5 * MAX_POLL_MS;
+    if (idleness.isIdle && this.dueAt > Date.now()) this.dueAt = Date.now() + 1.5 * MAX_POLL_MS;
     return !idleness.skipsMaintenance || (hasSeenPython && this.#options.fairQueues.length > 0);
   }
 
@@ -307,16 +287,10 @@ export class WaitLists implements WaitListSource {
     await this.permits.maintain();
     await this.#checkForPythonWorkers();
     for (const queue of channel.queues) {
-      for (let isDone = false; !isDone;) {
-        const { hasMore, hasOpened } = await MAINTAIN_WAIT_LISTS.run(
-          redis,
-          settings.keys,
-          queue,
-          ended,
-          shownQueues.includes(queue),
-        );
-        isDone = !hasMore;
-        if (hasOpened) this.poll();
+      for (let hasMore = true; hasMore;) {
+        const reply = await MAINTAIN_WAIT_LISTS.run(redis, settings.keys, queue, ended, shownQueues.includes(queue));
+        hasMore = reply.hasMore;
+        if (reply.hasOpened) this.poll();
       }
     }
   }
@@ -370,12 +344,12 @@ export class WaitLists implements WaitListSource {
       // The script has deleted the message's record as unsorted. If this worker had lost the message, the record must
       // stay, because the message may be back in its list.
       delivery.onSorted = undefined;
-      if (this.#fairPending > 0 && this.#fairQueues.has(delivery.queue)) this.#fairPending -= 1;
-      else if (this.#admitting > 0) this.#admitting -= 1;
+      if (this.fairPending > 0 && this.fairQueues.has(delivery.queue)) this.fairPending -= 1;
+      else if (this.admitting > 0) this.admitting -= 1;
       if (verdict === 'open') {
         this.#fullUntil = Date.now() + FULL_MS;
         // The other messages were fetched regardless of the worker's demand, so there can be any number of them.
-        if (!this.#fairQueues.has(delivery.queue) && !this.#limitedUntil.has(task)) this.#displaced += 1;
+        if (!this.fairQueues.has(delivery.queue) && !this.#limitedUntil.has(task)) this.displaced += 1;
       } else if (typeof verdict === 'string') this.#limitedUntil.set(task, Date.now() + LIMITED_MS);
       else {
         const permit = permitId(instance, verdict.permit);
@@ -434,12 +408,12 @@ export class WaitLists implements WaitListSource {
     for (const queue of fairQueues) {
       const others = await pythonConsumers(redis, settings.keys, queue, memorySeconds);
       if (others.length === 0) fair.add(queue);
-      else if (this.#fairQueues.has(queue))
+      else if (this.fairQueues.has(queue))
         logger.warn(
           `Fair scheduling is off for queue "${queue}": ${others.join(', ')} also consumes it and does not support fairBy`,
         );
     }
-    this.#fairQueues = fair;
+    this.fairQueues = fair;
   }
 
   #opened(escapedQueues: readonly string[]): void {

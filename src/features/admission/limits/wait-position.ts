@@ -4,9 +4,8 @@ import type { RedisPort } from '../../../redis/base/port.ts';
 import * as reply from '../../../redis/scripting/reply.ts';
 import { defineScript } from '../../../redis/scripting/script.ts';
 import { permitHolders, summarize, type PermitUse } from './holders.ts';
-import { isPartOf, parseStoredConfig, splitLimitKey, type LimitChoice } from './limit-config.ts';
+import { isPartOf, splitLimitKey, readLimitConfig, type LimitChoice } from './limit-config.ts';
 import { postponementsOf } from './postponements.ts';
-import { admissionKeys } from '../keys.ts';
 
 export interface WaitPosition extends PermitUse {
   /**
@@ -60,14 +59,8 @@ export async function waitPositionOf(
   for (let at = 0; at < names.length; at += MAX_WAIT_LISTS) {
     const waitLists = names.slice(at, at + MAX_WAIT_LISTS).map((name) => keys.waitList(queue, name));
     for (let first = 0; ; first += MAX_POSITIONS) {
-      const { number, ahead, hasMore, ...item } = await FIND_IN_WAIT_LISTS.run(
-        redis,
-        keys,
-        queue,
-        waitLists,
-        field,
-        first,
-      );
+      const found = await FIND_IN_WAIT_LISTS.run(redis, keys, queue, waitLists, field, first);
+      const { number, ahead, hasMore, ...item } = found;
       if (number > 0) return { ...(await limitOf(redis, keys, names[at + number - 1] as string, item)), ahead };
       if (!hasMore) break;
     }
@@ -103,9 +96,7 @@ async function limitOf(
   // A postponed limit comes first, because raising another would not start the task.
   const [[limitKey, postponedUntil] = [blocking]] = await postponementsOf(redis, keys, closed);
   const { name, key } = splitLimitKey(limitKey);
-  const { concurrency = null, rate = null } = parseStoredConfig(
-    await redis.command('HGET', admissionKeys.limits(keys), name),
-  );
+  const { concurrency = null, rate = null } = (await readLimitConfig(redis, keys, name)) ?? {};
   const use = summarize(concurrency === null ? [] : (await permitHolders(redis, keys)).get(limitKey));
   const limit = { name: decodeURIComponent(name), key, concurrency, rate, ...use };
   if (closed.includes(limitKey)) return { ...limit, reason: 'permit', ...(postponedUntil && { postponedUntil }) };

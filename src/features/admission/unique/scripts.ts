@@ -10,8 +10,6 @@ import * as reply from '../../../redis/scripting/reply.ts';
 import { defineScript, type ScriptCall, type TypedScript } from '../../../redis/scripting/script.ts';
 import type { OnDuplicate } from '../../../tasks/options/feature-types.ts';
 
-/** Determines how a call is handled if another call already holds its unique key. */
-
 /** Identifies a message of a unique task. */
 export interface UniqueMessage {
   /** The unique key: the task name, a colon and the value of `by`. */

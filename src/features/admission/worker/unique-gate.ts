@@ -162,7 +162,7 @@ export class UniqueGate {
   async #enterWithoutKey(request: Request, key: BadKey | null): Promise<boolean> {
     const { settlement, park, logger } = this.#parts;
     const { name, id } = request;
-    if (key !== null && failsWithoutKey(request)) {
+    if (key !== null && request.type.definition.options.unique?.onBadKey === 'fail') {
       const error = new PythonError('ValueError', [`the message ${key.reason}, by which it is unique`]);
       await settlement.settle(request, { kind: 'refused', error });
       return false;
@@ -331,10 +331,6 @@ export class UniqueGate {
 /** Returns true if the message has an expiry that has ceased to apply, as it does when a job starts. */
 function isExpiryLifted({ headers, expiresAtMs, end }: Request): boolean {
   return headers.expires !== null && (expiresAtMs === null || end?.kind === 'suspended');
-}
-
-function failsWithoutKey({ type }: Request): boolean {
-  return type.definition.options.unique?.onBadKey === 'fail';
 }
 
 /** Returns how the request's run ended, or null if the task has not done its work. */

@@ -29,15 +29,8 @@ const FAILURE_WEIGHT = 100;
 
 function decode(numbers: readonly number[]): Runs {
   const [started = 0, succeeded = 0, failed = 0, retried = 0, waited = 0, waitMs = 0, first = 0] = numbers;
-  return {
-    started,
-    succeeded,
-    failed,
-    retried,
-    waited,
-    waitMs,
-    runtimes: { first, counts: numbers.slice(COUNTS_AT) },
-  };
+  const runtimes = { first, counts: numbers.slice(COUNTS_AT) };
+  return { started, succeeded, failed, retried, waited, waitMs, runtimes };
 }
 
 export const RUNS_BY_NAME: Table<Runs> = {

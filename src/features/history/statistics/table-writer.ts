@@ -5,7 +5,6 @@
 import type { RedisPort } from '../../../redis/base/port.ts';
 import type { HistoryKeys } from '../keys.ts';
 import type { Replacement } from '../scripts.ts';
-import type { Resolution } from './periods.ts';
 import {
   bucketAt,
   bucketsKept,
@@ -63,14 +62,13 @@ export class TableWriter<Row> {
         const ttlMs = (number + bucketsKept(table, resolution)) * resolution.stepMs - nowMs;
         if (ttlMs <= 0) continue;
         const key = this.#keys.bucket(table.name, resolution.stepMs, number);
-        const bucket = this.#cached.get(key) ?? (await this.#load(resolution, number));
+        const bucket =
+          this.#cached.get(key) ??
+          decodeBucket(table, await readBucket(this.#redis, this.#keys, table, resolution, number));
         for (const [atMs, rows] of added) if (bucketAt(atMs, resolution) === number) this.#addTo(bucket, rows);
         cached.set(key, bucket);
-        replacements.push({
-          key,
-          value: encodeBucket(table, bucket, maxBucketBytes(table, resolution, this.#bytes)),
-          ttlMs,
-        });
+        const value = encodeBucket(table, bucket, maxBucketBytes(table, resolution, this.#bytes));
+        replacements.push({ key, value, ttlMs });
         // Encoding 10,000 rows takes tens of milliseconds. Let requests and events through in between.
         await new Promise(setImmediate);
       }
@@ -84,9 +82,5 @@ export class TableWriter<Row> {
       const fits = bucket.rows.size < MAX_ROWS || bucket.rows.has(name);
       this.#table.add(fits ? rowOf(this.#table, bucket.rows, name) : bucket.rest, row);
     }
-  }
-
-  async #load(resolution: Resolution, number: number): Promise<Bucket<Row>> {
-    return decodeBucket(this.#table, await readBucket(this.#redis, this.#keys, this.#table, resolution, number));
   }
 }

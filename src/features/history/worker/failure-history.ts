@@ -5,7 +5,6 @@
 import type { Delivery } from '../../../broker/holding/delivery.ts';
 import type { Config } from '../../../config/config.ts';
 import { exceptionRepr } from '../../../protocol/exceptions.ts';
-import { setTimeout } from '../../../util/async/timers.ts';
 import type { Parts } from '../../../worker/parts.ts';
 import type { Request } from '../../../worker/request/request.ts';
 import { firstAttemptOf, isDeadLetter } from '../../../worker/settling/end-failed.ts';
@@ -20,12 +19,13 @@ import { cutText } from '../../../util/values/cut-text.ts';
 import { maskedText } from '../../../util/values/masked-text.ts';
 import { RerunLock } from '../rerun-lock.ts';
 import { scopeField } from '../../../protocol/scope.ts';
+import { throttledWarning } from '../../../log/throttled-warning.ts';
+import { withTimeout } from '../../../util/async/with-timeout.ts';
 
 type Ports = Pick<Parts, 'broker' | 'channel' | 'config' | 'logger'>;
 
 /** An outage of the broker must not keep a failure out of the result backend. No rerun can be sent then anyway. */
 const MAX_LOCK_WAIT_MS = 2000;
-const WARN_EVERY_MS = 60_000;
 
 export class FailureHistory implements WorkerFeature {
   readonly #parts: Ports;
@@ -33,9 +33,10 @@ export class FailureHistory implements WorkerFeature {
   /** Null if the settings disable the history of failures. */
   readonly #bounds: ReturnType<typeof failureBounds>;
   readonly #settling = new WeakMap<Delivery, { readonly lock: RerunLock; write?: Promise<void> }>();
-  #warnedAt = -Infinity;
+  readonly #warn: (text: string) => void;
 
   constructor(parts: Ports) {
+    this.#warn = throttledWarning(parts.logger);
     this.#parts = parts;
     this.#keys = new HistoryKeys(parts.broker.keys);
     this.#bounds = failureBounds(parts.config);
@@ -44,19 +45,12 @@ export class FailureHistory implements WorkerFeature {
   failing(delivery: Delivery, taskId: string): Promise<void> {
     const lock = new RerunLock(this.#parts.channel.redis, this.#keys, taskId);
     this.#settling.set(delivery, { lock });
-    return new Promise((resolve) => {
-      const timer = setTimeout(resolve, MAX_LOCK_WAIT_MS);
-      const done = (): void => {
-        clearTimeout(timer);
-        resolve();
-      };
-      lock.seize().then(done, done);
-    });
+    return withTimeout(MAX_LOCK_WAIT_MS, lock.seize());
   }
 
   /** The write is not awaited: it uses the same connection as the ack, so Redis stores it before the message is removed. */
   failed(request: Request, failure: Failure): void {
-    const { channel, config, logger } = this.#parts;
+    const { channel, config } = this.#parts;
     const settling = this.#settling.get(request.delivery);
     if (this.#bounds === null || settling === undefined) return;
     settling.write = storeFailure(channel.redis, this.#keys, this.#bounds, {
@@ -64,9 +58,7 @@ export class FailureHistory implements WorkerFeature {
       facts: factsOf(request, failure, config),
       message: isDeadLetter(request) ? '' : firstAttemptOf(request),
     }).catch((error: unknown) => {
-      if (performance.now() - this.#warnedAt < WARN_EVERY_MS) return;
-      this.#warnedAt = performance.now();
-      logger.warn(`The message of a failed task was not kept, so the task cannot be run again: ${String(error)}`);
+      this.#warn(`The message of a failed task was not kept, so the task cannot be run again: ${String(error)}`);
     });
   }
 

@@ -14,7 +14,8 @@ const MAX_MESSAGES = 1000;
  * @param replies - the reply to `registered` of each responding consumer
  */
 export async function awaitedTasks(
-  ports: NeededWorkerPorts & { readonly places: Places },
+  ports: NeededWorkerPorts,
+  places: Places,
   queue: string,
   heads: readonly Message[],
   replies: ReadonlyMap<string, unknown>,
@@ -32,7 +33,7 @@ export async function awaitedTasks(
   for (const head of heads) await add(head, 0);
   if (counts.size === 0) return [];
 
-  const search = ports.places.scan({ queues: [queue], places: ['queued'], maxCount: MAX_MESSAGES });
+  const search = places.scan({ queues: [queue], places: ['queued'], maxCount: MAX_MESSAGES });
   for await (const message of search) await add(message, 1);
   const isExact = search.gaveUp.length === 0;
   // The search begins with the newest messages, so it may not have reached the first one.

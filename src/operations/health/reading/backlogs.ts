@@ -46,14 +46,13 @@ export async function readBacklogs(
   const headsOf = async (queue: string): Promise<Message[]> =>
     (await places.heads(queue)).flatMap(({ raw }) => readMessage(raw) ?? []);
   const nowMs = Date.now();
+  const reading = [...counts].map(async ([queue, count]) => {
+    return { queue, ...count, heads: await headsOf(queue), names: await fleet.consumersOf(queue) };
+  });
   const [pauses, movements, waiting] = await Promise.all([
     new PausedQueues(redis, settings.keys).all(),
     readMovements(redis, new HistoryKeys(settings.keys), nowMs),
-    Promise.all(
-      [...counts].map(async ([queue, count]) => {
-        return { queue, ...count, heads: await headsOf(queue), names: await fleet.consumersOf(queue) };
-      }),
-    ),
+    Promise.all(reading),
   ]);
   const replies = await askConsumers(fleet, [...new Set(waiting.flatMap(({ names }) => names))]);
   const backlogs = waiting.map(async ({ queue, queued, limited, heads, names }): Promise<Backlog> => {
@@ -84,7 +83,7 @@ export async function readBacklogs(
       hasOnlyPython: names.length > 0 && fleet.celeriacConsumersOf(queue).length === 0,
       pausedSinceMs: paused === undefined ? null : paused.since * 1000,
       depths: movements.get(queue)?.depths ?? [],
-      awaited: await awaitedTasks({ ...ports, places }, queue, heads, registered),
+      awaited: await awaitedTasks(ports, places, queue, heads, registered),
     };
   });
   return Promise.all(backlogs);

@@ -1,10 +1,11 @@
 /** Finds the calls that keep retrying while later tasks with their `keepOrder` key wait. The queue shows nothing of it. */
-import { countWaiting, retainedPermits } from '../../../features/admission/limits/holders.ts';
+import { retainedPermits } from '../../../features/admission/limits/holders.ts';
 import type { TaskRecord } from '../../../features/history/record.ts';
 import { Fleet, type FleetPorts } from '../../base/fleet.ts';
 import type { BlockingCall } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 import { retryingSince } from './runs.ts';
+import { COUNT_WAITING } from '../../../features/admission/limits/scripts.ts';
 
 /** Each call costs one command. */
 const MAX_CALLS = 100;
@@ -37,7 +38,7 @@ export class BlockedKeys {
       .slice(0, MAX_CALLS)
       .map(async (call) => {
         for (const queue of call.queue === undefined ? knownQueues : [call.queue]) {
-          const waiting = await countWaiting(redis, settings.keys, queue, call.limitKey);
+          const waiting = await COUNT_WAITING.run(redis, settings.keys, queue, call.limitKey);
           if (waiting > 0) return [{ ...call, queue, waiting }];
         }
         return [];

@@ -14,13 +14,8 @@ export function dropsIn(tasks: Iterable<TaskRecord>, workers: readonly WorkerPro
     if (match === null) continue;
     const namesakes = workers.filter((each) => each.name === worker);
     const { language } = namesakes.findLast(({ fromMs }) => fromMs <= atMs) ?? namesakes[0] ?? {};
-    drops.push({
-      id,
-      name: match[1] ?? name,
-      atMs,
-      worker,
-      reason: language === 'python' ? 'discarded' : 'unregistered',
-    });
+    const reason = language === 'python' ? 'discarded' : 'unregistered';
+    drops.push({ id, name: match[1] ?? name, atMs, worker, reason });
   }
   return drops.sort((a, b) => a.atMs - b.atMs);
 }

@@ -9,14 +9,13 @@ import { Fleet } from '../../base/fleet.ts';
 import type { Past } from '../../base/past.ts';
 import type { OperationsPorts } from '../../base/ports.ts';
 import { activeTasks } from '../../base/worker-reports.ts';
-import { MAX_MESSAGES } from '../../state/survey.ts';
+import { fullSearch } from '../../state/survey.ts';
 import { WorkflowSearch } from '../../workflow/workflow-search.ts';
 import type { Drop, StrandedChord } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 
 /** A search reads the queues, so one reading has only this many. */
 const MAX_SEARCHES = 3;
-/** Maximum number of chords that are watched. */
 const MAX_CHORDS = 1000;
 
 interface Watched {
@@ -48,12 +47,9 @@ export class StrandedChords {
     const recent = this.#stranded().filter(({ drop }) => Date.now() - drop.atMs <= THRESHOLDS.staleMs);
     const searches = due
       .filter(
-        ([groupId, { isStranded, nextMs }]) =>
-          this.#watched.has(groupId) && isStranded !== true && nextMs <= Date.now(),
+        ([groupId, chord]) => this.#watched.has(groupId) && chord.isStranded !== true && chord.nextMs <= Date.now(),
       )
-      .sort(
-        ([, a], [, b]) => Number(a.suspicion === undefined) - Number(b.suspicion === undefined) || a.nextMs - b.nextMs,
-      )
+      .sort(([, a], [, b]) => Number(!a.suspicion) - Number(!b.suspicion) || a.nextMs - b.nextMs)
       .slice(0, recent.length > THRESHOLDS.maxChords ? 0 : MAX_SEARCHES);
     await Promise.all(searches.map(([groupId, chord]) => search(ports, past, groupId, chord, drops)));
     return this.#stranded();
@@ -114,11 +110,7 @@ async function search(
   // A concurrent reading must not repeat this search, and take it for the second one.
   chord.nextMs = Date.now() + THRESHOLDS.readingGapMs;
   const fleet = await Fleet.open(ports);
-  const workflow = new WorkflowSearch(ports, fleet, {
-    queues: await fleet.allQueues(),
-    otherQueues: true,
-    maxCount: MAX_MESSAGES,
-  });
+  const workflow = new WorkflowSearch(ports, fleet, await fullSearch(fleet));
   await workflow.run(groupId, past);
   const { size, counted } = workflow.graph.group(groupId);
   const missing = (size ?? 0) - counted.size;

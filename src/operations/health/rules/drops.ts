@@ -17,19 +17,13 @@ const ADVICE: Readonly<Record<Drop['reason'], string>> = {
 };
 
 export function dropConditions({ drops = [], tasks = [], nowMs }: Symptoms): Condition[] {
-  const byName = new Map<string | null, Drop[]>();
-  for (const drop of drops) {
-    if (nowMs - drop.atMs > THRESHOLDS.staleMs) continue;
-    byName.getOrInsert(drop.name, []).push(drop);
-  }
-  return [...byName].flatMap(([name, own]) => {
+  const fresh = drops.filter(({ atMs }) => nowMs - atMs <= THRESHOLDS.staleMs);
+  return [...Map.groupBy(fresh, ({ name }) => name)].flatMap(([name, own]) => {
     const [first, last] = [own[0], own.at(-1)] as [Drop, Drop];
     // Calls without a name may be of any type.
     const runs = tasks.flatMap((task) => (name === null || task.name === name ? task.runs : []));
-    const recent = recentOf(
-      [...own, ...runs].sort((a, b) => a.atMs - b.atMs),
-      nowMs,
-    );
+    const ends = [...own, ...runs].sort((a, b) => a.atMs - b.atMs);
+    const recent = recentOf(ends, nowMs);
     const dropped = recent.filter((each) => 'reason' in each);
     const share = dropped.length / recent.length;
     const isLasting = dropped.length >= THRESHOLDS.minRuns && last.atMs - first.atMs >= THRESHOLDS.dropMs;

@@ -8,11 +8,6 @@ import { THRESHOLDS } from '../thresholds.ts';
 import { isNearlyFull } from './redis.ts';
 import { holdersOf, HUNG_REMEDY } from './slots.ts';
 
-/** Returns null if the rule does not apply. */
-type Rule = (backlog: Backlog, symptoms: Symptoms) => Condition[] | null;
-
-const RULES: readonly Rule[] = [paused, unconsumed, awaiting, stalled, stranded, growing];
-
 /** Maximum number of task names, and of queues or workers, in one sentence. */
 const MAX_TASKS = 20;
 const MAX_NAMES = 5;
@@ -25,9 +20,7 @@ const IDLE_REMEDY =
   "check the worker's log, and restart it. If that does not help, give it the same priority_steps in broker_transport_options as the senders";
 
 export function queueConditions(symptoms: Symptoms): Condition[] {
-  const all = (symptoms.backlogs ?? []).flatMap(
-    (backlog) => RULES.reduce<Condition[] | null>((found, rule) => found ?? rule(backlog, symptoms), null) ?? [],
-  );
+  const all = (symptoms.backlogs ?? []).flatMap((backlog) => conditionsOf(backlog, symptoms));
   if (symptoms.hasWorkers !== false) return all;
   // A worker would not help a paused queue.
   const pauses = new Set(
@@ -49,17 +42,23 @@ export function queueConditions(symptoms: Symptoms): Condition[] {
   return [merged, ...all.filter(isApart)];
 }
 
-function paused(backlog: Backlog, { nowMs }: Symptoms): Condition[] | null {
+function conditionsOf(backlog: Backlog, symptoms: Symptoms): Condition | Condition[] {
+  for (const rule of [paused, unconsumed, awaiting, stalled, stranded, growing]) {
+    const found = rule(backlog, symptoms);
+    if (found !== null) return found;
+  }
+  return [];
+}
+
+function paused(backlog: Backlog, { nowMs }: Symptoms): Condition | null {
   if (backlog.pausedSinceMs === null) return null;
   const isGrowing = nowMs - backlog.pausedSinceMs >= THRESHOLDS.pausedGrowthMs && hasGrownInPause(backlog, nowMs);
-  return [
-    condition('unconsumed-queue', isGrowing ? 'warning' : 'info', {
-      ...about(backlog, `which is paused${isGrowing ? ' and keeps growing' : ''}`),
-      sinceMs: backlog.pausedSinceMs,
-      next: `resume the queue${isGrowing ? ', or stop its senders' : ''}`,
-      fix: `resume it with celeriac queues resume ${backlog.queue}`,
-    }),
-  ];
+  return condition('unconsumed-queue', isGrowing ? 'warning' : 'info', {
+    ...about(backlog, `which is paused${isGrowing ? ' and keeps growing' : ''}`),
+    sinceMs: backlog.pausedSinceMs,
+    next: `resume the queue${isGrowing ? ', or stop its senders' : ''}`,
+    fix: `resume it with celeriac queues resume ${backlog.queue}`,
+  });
 }
 
 function hasGrownInPause({ queued, limited, depths }: Backlog, nowMs: number): boolean {
@@ -69,22 +68,17 @@ function hasGrownInPause({ queued, limited, depths }: Backlog, nowMs: number): b
   return first < second && second < third && third < now && now - first >= THRESHOLDS.minGrowth;
 }
 
-function unconsumed(backlog: Backlog, symptoms: Symptoms): Condition[] | null {
+function unconsumed(backlog: Backlog, symptoms: Symptoms): Condition | null {
   if (backlog.consumers.length > 0 || hasMissedReply(backlog, symptoms)) return null;
   const severity = severityWithoutWorker(backlog, backlog.queued + backlog.limited, symptoms);
   if (severity === null) return null;
   const { queue, similarQueue: similar } = backlog;
   const ifMistaken = similar == null ? '' : `. If "${similar}" was meant, also correct the sender's queue or route`;
-  return [
-    condition('unconsumed-queue', severity, {
-      ...about(
-        backlog,
-        `which no worker consumes${similar == null ? '' : ` (the similar queue "${similar}" has one)`}`,
-      ),
-      next: `start a worker for this queue${ifMistaken}`,
-      fix: `start one with -Q ${queue}${ifMistaken}`,
-    }),
-  ];
+  return condition('unconsumed-queue', severity, {
+    ...about(backlog, `which no worker consumes${similar == null ? '' : ` (the similar queue "${similar}" has one)`}`),
+    next: `start a worker for this queue${ifMistaken}`,
+    fix: `start one with -Q ${queue}${ifMistaken}`,
+  });
 }
 
 /** The queue has workers, but they lack some of its tasks, usually because the Python worker is down. */
@@ -92,8 +86,8 @@ function awaiting(backlog: Backlog, symptoms: Symptoms): Condition[] | null {
   const { queue, awaited, waitingSinceMs: sinceMs } = backlog;
   const severity = severityWithoutWorker(backlog, sum(awaited.map(({ count }) => count)), symptoms);
   if (awaited.length === 0 || severity === null) return null;
-  return [...new Set(awaited.map(({ needed }) => needed))].map((needed) => {
-    const tasks = awaited.filter((each) => each.needed === needed).sort((a, b) => b.count - a.count);
+  return [...Map.groupBy(awaited, ({ needed }) => needed)].map(([needed, tasks]) => {
+    tasks.sort((a, b) => b.count - a.count);
     const affected = sum(tasks.map(({ count }) => count));
     const filter = { queue, state: 'queued' };
     const names = tasks
@@ -111,7 +105,7 @@ function awaiting(backlog: Backlog, symptoms: Symptoms): Condition[] | null {
   });
 }
 
-function stalled(backlog: Backlog, { nowMs, servers = [] }: Symptoms): Condition[] | null {
+function stalled(backlog: Backlog, { nowMs, servers = [] }: Symptoms): Condition | null {
   const { consumers, stillSinceMs, waitingSinceMs } = backlog;
   // Near the memory limit, tasks that wait for a limit stay in the queue's lists.
   const isHeldBack = backlog.limited > 0 && servers.some((server) => server.name === 'broker' && isNearlyFull(server));
@@ -121,13 +115,12 @@ function stalled(backlog: Backlog, { nowMs, servers = [] }: Symptoms): Condition
       .flatMap(({ name, state }) => (states.includes(state) ? name : []))
       .slice(0, MAX_NAMES)
       .join(', ');
-  const stall = (severity: Severity, why: string, next: string): Condition[] => [
-    condition('stalled-queue', severity, { ...about(backlog, `which has stalled ${why}`), next }),
-  ];
+  const stall = (severity: Severity, why: string, next: string): Condition =>
+    condition('stalled-queue', severity, { ...about(backlog, `which has stalled ${why}`), next });
   const [free, silent, busy] = [namesOf('free'), namesOf('silent'), namesOf('busy', 'unknown')];
   if (free !== '' && waitingSinceMs === null) {
     const problem = `which has stood still for an unknown time although slots are free on ${free}`;
-    return [condition('unknown', 'info', { ...about(backlog, problem), next: 'if that lasts, restart the worker' })];
+    return condition('unknown', 'info', { ...about(backlog, problem), next: 'if that lasts, restart the worker' });
   }
   if (free !== '' && nowMs - (waitingSinceMs ?? nowMs) >= THRESHOLDS.stallMs)
     return stall('critical', `although slots are free on ${free}`, IDLE_REMEDY);
@@ -142,19 +135,17 @@ function stalled(backlog: Backlog, { nowMs, servers = [] }: Symptoms): Condition
 }
 
 /** Python workers do not read wait lists, so those stand still when the last celeriac worker has gone. */
-function stranded({ queue, limited, hasOnlyPython }: Backlog, symptoms: Symptoms): Condition[] | null {
+function stranded({ queue, limited, hasOnlyPython }: Backlog, symptoms: Symptoms): Condition | null {
   if (limited === 0 || !hasOnlyPython || expectsWorker(symptoms)) return null;
   const tasks = tasksWait(limited, { queue, state: 'limited' });
-  return [
-    condition('unconsumed-queue', limited < THRESHOLDS.criticalBacklog ? 'warning' : 'critical', {
-      ...{ subject: queue, affected: limited, counts: [tasks] },
-      summary: `${tasks.text} for a limit in queue "${queue}", which no celeriac worker consumes`,
-      next: withCommand('start one, or requeue the tasks for Python, which ignores limits', 'celeriac recover'),
-    }),
-  ];
+  return condition('unconsumed-queue', limited < THRESHOLDS.criticalBacklog ? 'warning' : 'critical', {
+    ...{ subject: queue, affected: limited, counts: [tasks] },
+    summary: `${tasks.text} for a limit in queue "${queue}", which no celeriac worker consumes`,
+    next: withCommand('start one, or requeue the tasks for Python, which ignores limits', 'celeriac recover'),
+  });
 }
 
-function growing(backlog: Backlog, { nowMs }: Symptoms): Condition[] | null {
+function growing(backlog: Backlog, { nowMs }: Symptoms): Condition | null {
   const { queued, limited, depths } = backlog;
   let [sinceMs, lowest, intervals] = [nowMs, queued + limited, 0];
   for (const { atMs, depth } of depths.toReversed()) {
@@ -165,13 +156,7 @@ function growing(backlog: Backlog, { nowMs }: Symptoms): Condition[] | null {
   if (intervals < THRESHOLDS.growthIntervals) return null;
   const held = heldSlots(backlog, nowMs);
   const details = about(backlog, `which keeps growing${held === null ? '' : ` ${held.cause}`}`);
-  return [
-    condition('growing-queue', 'warning', {
-      ...details,
-      sinceMs,
-      next: held?.next ?? growthRemedy(backlog),
-    }),
-  ];
+  return condition('growing-queue', 'warning', { ...details, sinceMs, next: held?.next ?? growthRemedy(backlog) });
 }
 
 function growthRemedy({ queued, limited, consumers, firstTask }: Backlog): string {

@@ -23,7 +23,7 @@ export function scheduleConditions(
   const entriesOf = (name: string): EntryOverview[] => enabled.filter(({ task }) => task === name);
   return [
     ...unsent(schedule, beatStoppedSinceMs ?? null, nowMs),
-    ...merged(tasks.flatMap((task) => duplicated(task, entriesOf(task.name), nowMs))),
+    ...merged(tasks.flatMap((task) => duplicated(task, entriesOf(task.name), nowMs) ?? [])),
     ...tasks.flatMap((task) => (failing.has(task.name) ? [] : failed(task, entriesOf(task.name), schedule.entries))),
   ];
 }
@@ -68,9 +68,13 @@ function latenessOf({ name, overdueSeconds }: EntryOverview): string {
 }
 
 /** A message does not name its sender, so only calls that repeat with the entry's own period count as duplicates. */
-function duplicated({ arrivals = [] }: TaskSymptoms, entries: readonly EntryOverview[], nowMs: number): Condition[] {
+function duplicated(
+  { arrivals = [] }: TaskSymptoms,
+  entries: readonly EntryOverview[],
+  nowMs: number,
+): Condition | null {
   const [entry] = entries;
-  if (entries.length > 1 || entry?.lastRunAt == null || entry.nextRunAt === null) return [];
+  if (entries.length > 1 || entry?.lastRunAt == null || entry.nextRunAt === null) return null;
   // The entry gives only bounds of its period. Once it is due, its next run is the present until beat reports again.
   const gapMs = entry.nextRunAt - entry.lastRunAt;
   const [minMs, maxMs] = [
@@ -90,29 +94,21 @@ function duplicated({ arrivals = [] }: TaskSymptoms, entries: readonly EntryOver
       times.slice(lag).every((ms, at) => Math.abs(ms - (times[at] as number) - everyMs) <= jitterMs);
     // Evenly spaced calls come from one beat whose period was shorter, before a change or a gap in its crontab.
     if (!repeats(copies, periodMs) || repeats(1, periodMs / copies)) continue;
-    return [
-      condition('duplicated-schedule', 'warning', {
-        ...{ cost: 'surprises', subject: entry.name, sinceMs: times[0] ?? null },
-        summary: `The periodic task "${entry.name}" is sent ${copies === 2 ? 'twice' : 'several times'} in each period`,
-        next: OTHER_BEAT,
-      }),
-    ];
+    return condition('duplicated-schedule', 'warning', {
+      ...{ cost: 'surprises', subject: entry.name, sinceMs: times[0] ?? null },
+      summary: `The periodic task "${entry.name}" is sent ${copies === 2 ? 'twice' : 'several times'} in each period`,
+      next: OTHER_BEAT,
+    });
   }
-  return [];
+  return null;
 }
 
 /** Joins the duplicated entries into one row, because a second beat duplicates them all. */
 function merged(all: Condition[]): Condition[] {
   if (all.length < 2) return all;
   const summary = 'Several periodic tasks are sent more than once in each period';
-  return [
-    condition('duplicated-schedule', 'warning', {
-      cost: 'surprises',
-      sinceMs: extentOf(all).sinceMs,
-      summary,
-      next: OTHER_BEAT,
-    }),
-  ];
+  const { sinceMs } = extentOf(all);
+  return [condition('duplicated-schedule', 'warning', { cost: 'surprises', sinceMs, summary, next: OTHER_BEAT })];
 }
 
 /** @param entries - the enabled ones with this task */

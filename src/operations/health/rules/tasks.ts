@@ -1,10 +1,11 @@
 /** The conditions of task types, from comparing their recent runs with the usual ones. A type gets at most one. */
 import { pluralize } from '../../../util/values/pluralize.ts';
 import { condition, extentOf, ranked, sum, taskCount, type Condition } from '../condition.ts';
-import type { BlockingCall, Run, Symptoms, TaskSymptoms, Usual } from '../symptoms.ts';
+import type { BlockingCall, Run, Symptoms, TaskSymptoms, Usual, BlockedCall } from '../symptoms.ts';
 import { THRESHOLDS } from '../thresholds.ts';
 import { blockingRuns, HUNG_REMEDY } from './slots.ts';
 import { isBuiltinTask } from '../../../protocol/builtin-tasks.ts';
+import { byFrequency } from '../../../util/values/frequency.ts';
 
 /** Without statistics, only the oldest runs count as usual, so that a lasting incident does not. */
 const OLDEST_RUNS = { min: 20, share: 0.1 };
@@ -44,9 +45,9 @@ export function taskConditions(system: Symptoms): Condition[] {
 }
 
 function blockedCalls({ blockedCalls: all = [] }: Symptoms): Condition[] {
-  const firsts = all.filter((call) => call === all.find(({ name }) => name === call.name));
-  return firsts.map(({ name, sinceMs, needs }) => {
-    const ids = all.flatMap((call) => (call.name === name ? call.id : []));
+  return [...Map.groupBy(all, ({ name }) => name)].map(([name, own]) => {
+    const [{ sinceMs, needs }] = own as [BlockedCall];
+    const ids = own.map(({ id }) => id);
     const calls = taskCount(pluralize(ids.length, 'call'), ids);
     return condition('blocked-call', 'warning', {
       ...{ subject: name, sinceMs, affected: ids.length, counts: [calls] },
@@ -57,8 +58,7 @@ function blockedCalls({ blockedCalls: all = [] }: Symptoms): Condition[] {
 }
 
 function unstoredResults({ unstoredResults: all = [] }: Symptoms): Condition[] {
-  return [...new Set(all.map(({ name }) => name))].map((name) => {
-    const calls = all.filter((call) => call.name === name);
+  return [...Map.groupBy(all, ({ name }) => name)].map(([name, calls]) => {
     const ids = [...new Set(calls.map(({ parentId }) => parentId))];
     const parents = taskCount(pluralize(ids.length, 'task'), ids);
     const remedy = calls.some(({ hasNoOutcome }) => hasNoOutcome)
@@ -129,10 +129,8 @@ function blocksKey({ name, runs }: Compared, all: readonly BlockingCall[]): Cond
   if (own[0] === undefined) return null;
   const ids = own.map(({ id }) => id);
   const [calls, waiting] = [taskCount(pluralize(ids.length, 'call'), ids), sum(own.map((call) => call.waiting))];
-  const error = errorIn(
-    runs.filter(({ id }) => ids.includes(id)),
-    'retried',
-  );
+  const attempts = runs.filter(({ id }) => ids.includes(id));
+  const error = errorIn(attempts, 'retried');
   return condition('retrying-task', 'warning', {
     ...{ subject: name, sinceMs: own[0].sinceMs, affected: own.length + waiting, counts: [calls] },
     summary: `Task ${name} is still retrying in ${calls.text}${error}, and ${pluralize(waiting, 'later task')} with the same keepOrder key cannot start`,
@@ -262,9 +260,7 @@ function errorIn(runs: readonly Run[], outcome: Run['outcome']): string {
 }
 
 function mostCommon(values: readonly string[]): string | undefined {
-  const counts = new Map<string, number>();
-  for (const value of values) counts.set(value, (counts.get(value) ?? 0) + 1);
-  return [...counts].sort(([, a], [, b]) => b - a)[0]?.[0];
+  return byFrequency(values)[0]?.[0];
 }
 
 function duration(seconds: number): string {

@@ -12,10 +12,7 @@ const PREVENTION = 'With task_acks_late, a task survives its worker';
 export function workerConditions(symptoms: Symptoms): Condition[] {
   const { deaths = [], hungChords = [], strandedChords = [], withoutEvents = [], nowMs } = symptoms;
   const parts = new Set(hungChords.flatMap(({ lostParts }) => lostParts.map(({ id }) => id)));
-  const deathsOf = (name: string): Death[] => deaths.filter((death) => death.name === name);
-  const lost = ranked(
-    [...new Set(deaths.map(({ name }) => name))].flatMap((name) => died(deathsOf(name), parts, nowMs)),
-  );
+  const lost = ranked([...Map.groupBy(deaths, ({ name }) => name).values()].flatMap((own) => died(own, parts, nowMs)));
   const chords = hungChords.map(hung);
   return [
     ...lost.slice(0, THRESHOLDS.maxLost),
