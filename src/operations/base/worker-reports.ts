@@ -62,8 +62,18 @@ export function nearestReport(reports: readonly WorkerReport[], id: string): Wor
 /** Returns the ids of the tasks that are running on workers other than celeriac's. */
 export async function activeTasks(fleet: Fleet): Promise<string[]> {
   const others = fleet.mailboxes.filter((name) => fleet.mayBePython(name));
-  const items = [...(await fleet.request('active', { safe: true }, others)).values()].flat();
-  return items.flatMap((item) => (isObjectNotArray(item) && textOrNull(idString(item['id']))) || []);
+  const tasks = workersByTask(await fleet.request('active', { safe: true }, others));
+  return tasks.flatMap(([id]) => textOrNull(id) ?? []);
+}
+
+/** Converts the replies to `active`, `reserved` or `scheduled` to pairs of task id and node name. */
+export function workersByTask(replies: ReadonlyMap<string, unknown>): [id: unknown, node: string][] {
+  return [...replies].flatMap(([node, items]) =>
+    (Array.isArray(items) ? items : []).filter(isObjectNotArray).map((item): [unknown, string] => {
+      const request = isObjectNotArray(item['request']) ? item['request'] : item;
+      return [idString(request['id']), node];
+    }),
+  );
 }
 
 function reportsIn(replies: ReadonlyMap<string, unknown>): WorkerReports {
@@ -96,8 +106,5 @@ function followerIn(item: unknown): Follower[] {
  * omits such tasks before Celery 5.7.
  */
 export async function schedulerOf(fleet: Fleet, id: string): Promise<string | null> {
-  const isTask = (item: unknown): boolean =>
-    isObjectNotArray(item) && isObjectNotArray(item['request']) && idString(item['request']['id']) === id;
-  const replies = [...(await fleet.request('scheduled'))];
-  return replies.find(([, items]) => Array.isArray(items) && items.some(isTask))?.[0] ?? null;
+  return workersByTask(await fleet.request('scheduled')).find(([taskId]) => taskId === id)?.[1] ?? null;
 }

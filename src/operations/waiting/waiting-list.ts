@@ -11,9 +11,7 @@ import type { HeldMessage } from '../../broker/places/place.ts';
 import { literalPartOf } from '../../broker/places/places.ts';
 import { InputError } from '../../errors.ts';
 import { waitListsOf } from '../../features/admission/limits/wait-position.ts';
-import { idString } from '../../protocol/typed-ids.ts';
 import { globToRegExp } from '../../util/values/glob.ts';
-import { isObjectNotArray } from '../../util/values/objects.ts';
 import { Fleet, type FleetPorts } from '../base/fleet.ts';
 import { openRunOf } from '../state/liveness.ts';
 import type { Past } from '../base/past.ts';
@@ -25,6 +23,7 @@ import { describeWaiting, isEarly, type WaitingState, type WaitingTask } from '.
 import { hasExpired } from '../base/expiry.ts';
 import { checkFilter, type FilterFields } from '../../util/values/filter.ts';
 import { byFrequency } from '../../util/values/frequency.ts';
+import { workersByTask } from '../base/worker-reports.ts';
 
 export interface WaitingQuery {
   /** @defaultValue all queues */
@@ -271,13 +270,3 @@ async function askHolders(ports: ListPorts, fleet: Fleet): Promise<Holders> {
 }
 
 const activeOf = (fleet: Fleet): Promise<Map<string, unknown>> => fleet.request('active', { safe: true });
-
-/** Converts the replies to `active`, `reserved` or `scheduled` to pairs of task id and node name. */
-function workersByTask(replies: ReadonlyMap<string, unknown>): [id: unknown, node: string][] {
-  return [...replies].flatMap(([node, items]) =>
-    (Array.isArray(items) ? items : []).filter(isObjectNotArray).map((item): [unknown, string] => {
-      const request = isObjectNotArray(item['request']) ? item['request'] : item;
-      return [idString(request['id']), node];
-    }),
-  );
-}

@@ -12,7 +12,7 @@ import type { CreateJobOptions } from '../../manager.ts';
 import { locationOf, principalOf, type ApiContext } from '../context.ts';
 import type { JobDocument } from '../documents.ts';
 import type { Source } from '../to-document.ts';
-import { claimKey, findClaim, releaseKey, REPLAYED } from '../idempotency.ts';
+import { idempotencyKey, REPLAYED } from '../idempotency.ts';
 import { assertMayCreate, type Principal } from '../principal.ts';
 import { problemOf } from '../problem.ts';
 import { rejectReservedFields } from '../reserved.ts';
@@ -33,21 +33,21 @@ export async function create(context: Call<RawBody>): Promise<JobReply> {
   const { manager, system, request, input: rawBody, maySend } = context;
   const principal = principalOf(request);
   const body = Object.fromEntries(Object.entries(rawBody).filter(([, value]) => value !== null)) as Body;
-  const key = request.get('idempotency-key');
+  const header = request.get('idempotency-key');
   // An application that mounts the API can handle each request in a scope.
   const scope = scopedKey(context.app.config, currentHeaders(), '');
   const { store } = await manager.parts();
+  const key = header === undefined ? null : idempotencyKey(store, { principal, key: header, scope, body: rawBody });
   // If an earlier request with the same `Idempotency-Key` header created a job, return that job. Do this before the
   // checks below, which could fail for a retry although they passed the first time: `expires` may have passed, or the
   // workers may have stopped.
-  const earlier = key === undefined ? null : await findClaim(store, { principal, key, scope, body: rawBody });
-  if (earlier !== null && (await manager.findJob(earlier.jobId)) !== null)
-    return replayCreation(context, earlier.jobId, body);
+  const earlierId = key && (await key.find());
+  if (earlierId !== null && (await manager.findJob(earlierId)) !== null)
+    return replayCreation(context, earlierId, body);
   // An earlier request with this `Idempotency-Key` created a job that has since been deleted. Remove the job id stored
   // for that header value, so that the job created below gets a fresh id. The deleted job's message may still be
   // queued, and with the same id a worker would take it for the new job's message.
-  if (earlier !== null && (await store.readOne(earlier.jobId)).meta?.forgotten === true)
-    await releaseKey(store, earlier);
+  if (earlierId !== null && (await store.readOne(earlierId)).meta?.forgotten === true) await key?.release();
   const options = optionsOf(body, principal);
   rejectReservedFields(body);
   assertRunnable(body);
@@ -66,8 +66,8 @@ export async function create(context: Call<RawBody>): Promise<JobReply> {
     throw new InputError(warning, [{ path: 'task_name', message: warning }]);
   const createJob = (given: typeof options): Promise<string> =>
     sendingForOperator(context.app.config, () => manager.createJob(body.task_name, given));
-  if (key === undefined) return created(context, await createJob(options), warnings);
-  const claim = await claimKey(store, { principal, key, scope, body: rawBody });
+  if (key === null) return created(context, await createJob(options), warnings);
+  const claim = await key.claim();
   try {
     await createJob({ ...options, jobId: claim.jobId });
   } catch (error) {
@@ -76,7 +76,7 @@ export async function create(context: Call<RawBody>): Promise<JobReply> {
     // The request itself was invalid (4xx), so no job was created. Delete the job id that this request stored for its
     // `Idempotency-Key`. Otherwise a corrected request with the same header would be refused for having a different
     // body.
-    if (!claim.isRepeated && (problemOf(error)?.status ?? 500) < 500) await releaseKey(store, claim);
+    if (!claim.isRepeated && (problemOf(error)?.status ?? 500) < 500) await key.release();
     throw error;
   }
   return created(context, claim.jobId, warnings, claim.isRepeated ? REPLAYED : {});

@@ -7,7 +7,7 @@ import type { Config } from '../../../config/config.ts';
 import { maskedText } from '../../../util/values/masked-text.ts';
 import * as documents from '../documents.ts';
 import type { Source } from '../to-document.ts';
-import { operation, pluralize } from './operation.ts';
+import { action, operation, pluralize } from './operation.ts';
 import { scopeField } from '../../../protocol/scope.ts';
 
 const MAX_PREVIEW_LENGTH = 2000;
@@ -39,13 +39,11 @@ export const DEAD_LETTER_OPERATIONS = [
       return { deadLetters: page, nextCursor: letters.length > input.limit ? (page.at(-1)?.id ?? null) : null };
     },
   }),
-  operation({
+  action({
     id: 'requeueDeadLetters',
-    method: 'post',
     path: '/dead-letters/requeue',
     summary: 'Send dead letters back to their queues',
     input: Ids,
-    output: documents.ActionResult,
     async handle({ app: { deadLetters }, input, maySend }) {
       const ids: string[] = [];
       const finder = deadLetters.finder();
@@ -62,19 +60,16 @@ export const DEAD_LETTER_OPERATIONS = [
       const notices = discarded.map(({ notice }) => notice);
       if (requeued.length + discarded.length < input.ids.length)
         notices.push('A message is not sent if it has left the dead letters, or if its queue is unknown.');
-      return { message: [`${pluralize(requeued.length, 'message')} sent again.`, ...notices].join(' ') };
+      return [`${pluralize(requeued.length, 'message')} sent again.`, ...notices].join(' ');
     },
   }),
-  operation({
+  action({
     id: 'discardDeadLetters',
-    method: 'post',
     path: '/dead-letters/discard',
     summary: 'Delete dead letters',
     input: Ids,
-    output: documents.ActionResult,
-    handle: async ({ app, input }) => ({
-      message: `${pluralize((await app.deadLetters.discard(input.ids)).length, 'message')} discarded.`,
-    }),
+    handle: async ({ app, input }) =>
+      `${pluralize((await app.deadLetters.discard(input.ids)).length, 'message')} discarded.`,
   }),
 ];
 

@@ -4,7 +4,7 @@ import { receivedTasks } from '../../../operations/history/received-tasks.ts';
 import { workflow } from '../../../operations/workflow/workflow.ts';
 import { coverageOfTasks } from '../coverage.ts';
 import * as documents from '../documents.ts';
-import { NoInput, operation } from './operation.ts';
+import { action, NoInput, operation } from './operation.ts';
 
 export const INCIDENT_OPERATIONS = [
   operation({
@@ -53,17 +53,14 @@ export const INCIDENT_OPERATIONS = [
       };
     },
   }),
-  operation({
+  action({
     id: 'dismissWorker',
-    method: 'post',
     path: '/history/workers/{id}/dismiss',
     summary: 'Remove a worker that has left from the lists and the warnings',
-    input: NoInput,
-    output: documents.ActionResult,
     docs: { id: 'The id of an entry in /history/workers' },
     async handle({ app, id }) {
       const worker = await app.history.dismissWorker(id);
-      return worker === null ? null : { message: `${worker.name} is no longer listed.` };
+      return worker === null ? null : `${worker.name} is no longer listed.`;
     },
   }),
 ];

@@ -13,7 +13,7 @@ import { isObjectNotArray } from '../../../util/values/objects.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import * as documents from '../documents.ts';
 import type { Source } from '../to-document.ts';
-import { NoInput, operation } from './operation.ts';
+import { action, NoInput, operation } from './operation.ts';
 import { broadcast, fieldsOf, type Fields } from './replies.ts';
 
 const MAX_HOLDERS = 1000;
@@ -73,17 +73,15 @@ export const LIMIT_OPERATIONS = [
       return { holders, total: matching.length };
     },
   }),
-  operation({
+  action({
     id: 'changeLimit',
-    method: 'post',
     path: '/cluster/limits/{id}',
     summary: 'Change a limit across all workers, or reset it to the value in the code',
     input: LimitChange,
-    output: documents.ActionResult,
     async handle({ app, id, input }) {
       const done: string[] = [];
       for (const change of changesOf(input)) done.push(await changeLimit(app, id, change));
-      return { message: done.length === 0 ? 'Nothing was changed.' : `Changed ${done.join('; ')}.` };
+      return done.length === 0 ? 'Nothing was changed.' : `Changed ${done.join('; ')}.`;
     },
   }),
 ];

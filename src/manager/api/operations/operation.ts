@@ -9,6 +9,7 @@ import type { Job } from '../../job.ts';
 import type { ApiContext } from '../context.ts';
 import type { Source } from '../to-document.ts';
 import type { Reply, Stream } from './reply.ts';
+import { ActionResult } from '../documents.ts';
 
 /**
  * The callers that may use a route. Admins are always included, and viewers can never use a method other than GET.
@@ -92,6 +93,25 @@ export function operation<Input extends z.ZodObject, Output extends z.ZodType, C
   declared: Operation<Input, Output, Callers>,
 ): Operation {
   return declared;
+}
+
+interface Action<Input extends z.ZodObject> extends Omit<Operation<Input>, 'method' | 'access' | 'output' | 'handle'> {
+  /** Returns the outcome as a sentence, or null if the id was not found. */
+  handle(call: Call<z.output<Input>>): Promise<string | null>;
+}
+
+/** Defines a change that only admins may make, and whose response is a sentence. Without `input`, it accepts no fields. */
+export function action<Input extends z.ZodObject>(declared: Action<Input>): Operation {
+  return {
+    input: NoInput,
+    ...declared,
+    method: 'post',
+    output: ActionResult,
+    async handle(call) {
+      const message = await declared.handle(call as Call<z.output<Input>>);
+      return message === null ? null : { message };
+    },
+  };
 }
 
 export function accessOf({ access, method }: Operation): Access {

@@ -4,10 +4,10 @@ import type { Celeriac } from '../../../app/app.ts';
 import { InputError } from '../../../errors.ts';
 import { pause } from '../../../util/async/sleep.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
-import * as documents from '../documents.ts';
+import type * as documents from '../documents.ts';
 import type { Source } from '../to-document.ts';
 import { httpError } from '../problem.ts';
-import { operation } from './operation.ts';
+import { action } from './operation.ts';
 import { fieldsOf, numberOrNull, requestFrom, type Fields } from './replies.ts';
 
 type Pool = Pick<Source<typeof documents.Worker>, 'pool' | 'concurrency' | 'poolSize' | 'autoscale' | 'canResize'>;
@@ -26,21 +26,19 @@ const POLL_MS = 200;
 /** The workers whose pools are being resized. The commands are relative, so two at once would add up. */
 const resizing = new Set<string>();
 
-export const RESIZE_POOL = operation({
+export const RESIZE_POOL = action({
   id: 'resizePool',
-  method: 'post',
   path: '/cluster/workers/{id}/pool',
   summary: "Change the size of a worker's pool, or its autoscale range, until the worker restarts",
   input: Resize,
-  output: documents.ActionResult,
   async handle({ app, id, input }) {
     if (resizing.has(id)) throw httpError(409, `the pool of ${id} is being resized: try again in a few seconds`);
     resizing.add(id);
     try {
       const pool = await readPool(app, id);
       if (pool === null) return null;
-      if (pool.autoscale !== null) return { message: await changeRange(app, id, pool.autoscale, input) };
-      return { message: await changeSize(app, id, pool, input) };
+      if (pool.autoscale !== null) return await changeRange(app, id, pool.autoscale, input);
+      return await changeSize(app, id, pool, input);
     } finally {
       resizing.delete(id);
     }

@@ -2,7 +2,7 @@
 import type { PauseReport } from '../../../operations/queues/pausing.ts';
 import { listQueues } from '../../../operations/queues/queue-list.ts';
 import * as documents from '../documents.ts';
-import { NoInput, operation, pluralize } from './operation.ts';
+import { action, NoInput, operation, pluralize } from './operation.ts';
 import { CONFIRM_TIMEOUT, INSPECT_TIMEOUT } from './replies.ts';
 
 export const QUEUE_OPERATIONS = [
@@ -31,16 +31,12 @@ export const QUEUE_OPERATIONS = [
     },
   }),
   ...(['pause', 'resume'] as const).map((verb) =>
-    operation({
+    action({
       id: `${verb}Queue`,
-      method: 'post',
       path: `/cluster/queues/{id}/${verb}`,
       summary: verb === 'pause' ? 'Pause a queue' : 'Resume a paused queue',
-      input: NoInput,
-      output: documents.ActionResult,
-      handle: async ({ app, id }) => ({
-        message: describePause(`${verb}d`, await app.control[`${verb}Queue`](id, { timeout: CONFIRM_TIMEOUT })),
-      }),
+      handle: async ({ app, id }) =>
+        describePause(`${verb}d`, await app.control[`${verb}Queue`](id, { timeout: CONFIRM_TIMEOUT })),
     }),
   ),
   operation({
@@ -53,19 +49,16 @@ export const QUEUE_OPERATIONS = [
     docs: { responses: { 404: null } },
     handle: async ({ app, id }) => ({ notice: await app.control.dueLaterNotice(id) }),
   }),
-  operation({
+  action({
     id: 'purgeQueue',
-    method: 'post',
     path: '/cluster/queues/{id}/purge',
     summary: 'Delete the messages of a queue that are queued or wait for a limit',
-    input: NoInput,
-    output: documents.ActionResult,
     async handle({ app, id }) {
       // Purging deletes the Redis key with the queue's name. Respond with 404 unless the name is a known queue, so that
       // a request cannot delete an unrelated key.
       if (!(await app.control.listQueues({ timeout: INSPECT_TIMEOUT })).some(({ name }) => name === id)) return null;
       const count = await app.control.purge({ queues: [id] });
-      return { message: `${pluralize(count, 'message')} deleted from ${id}.` };
+      return `${pluralize(count, 'message')} deleted from ${id}.`;
     },
   }),
 ];

@@ -8,7 +8,7 @@ import { describeSchedulePage } from '../../../beat/overview.ts';
 import { latestOutcomes, outcomeOfEntry } from '../../../operations/health/latest-outcomes.ts';
 import { THRESHOLDS } from '../../../operations/health/thresholds.ts';
 import * as documents from '../documents.ts';
-import { NoInput, operation } from './operation.ts';
+import { action, NoInput, operation } from './operation.ts';
 
 export const SCHEDULE_OPERATIONS = [
   operation({
@@ -46,15 +46,12 @@ export const SCHEDULE_OPERATIONS = [
     },
   }),
   ...(['enable', 'disable'] as const).map((verb) =>
-    operation({
+    action({
       id: `${verb}Schedule`,
-      method: 'post',
       path: `/schedules/{id}/${verb}`,
       summary: verb === 'enable' ? 'Enable an entry of redbeat' : 'Disable an entry of redbeat',
-      input: NoInput,
-      output: documents.ActionResult,
       handle: async ({ app, id, maySend }) =>
-        (await setEntryEnabled(app, id, verb === 'enable', maySend)) ? { message: `${id} is ${verb}d.` } : null,
+        (await setEntryEnabled(app, id, verb === 'enable', maySend)) ? `${id} is ${verb}d.` : null,
     }),
   ),
 ];

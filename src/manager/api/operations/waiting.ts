@@ -5,7 +5,7 @@ import { WAITING_STATES } from '../../../operations/base/task-places.ts';
 import { describeRevoke } from '../../../operations/waiting/waiting-actions.ts';
 import * as documents from '../documents.ts';
 import { rejectReservedFields } from '../reserved.ts';
-import { NoInput, operation } from './operation.ts';
+import { action, NoInput, operation } from './operation.ts';
 import { GivenScope, time } from '../schemas.ts';
 import { describeReschedule } from '../../../operations/waiting/reschedule.ts';
 import { sendingForOperator } from '../../../tasks/context/passed-headers.ts';
@@ -74,22 +74,19 @@ export const WAITING_OPERATIONS = [
       return { ...report, message: describeRevoke(report) };
     },
   }),
-  operation({
+  action({
     id: 'startWaitingTask',
-    method: 'post',
     path: '/waiting/{id}/start',
     summary: 'Start a task now that waits in Redis for its ETA',
     input: z.strictObject({ queue: queueHint }),
-    output: documents.ActionResult,
     docs: { id: 'The id of a task', responses: { 404: 'No task with this id is scheduled' } },
     async handle({ app, id, input: { queue }, maySend }) {
       const report = await app.control.startWaiting(id, { queue, check: maySend });
-      return report && { message: describeReschedule(id, { ...report, eta: null }) };
+      return report && describeReschedule(id, { ...report, eta: null });
     },
   }),
-  operation({
+  action({
     id: 'rescheduleWaitingTask',
-    method: 'post',
     path: '/waiting/{id}/reschedule',
     summary: 'Move a task that waits in Redis for its ETA to another time',
     input: z.strictObject({
@@ -97,11 +94,10 @@ export const WAITING_OPERATIONS = [
       countdown: z.number().min(0).optional().describe('Instead of eta: the new time in seconds from now'),
       queue: queueHint,
     }),
-    output: documents.ActionResult,
     docs: { id: 'The id of a task', responses: { 404: 'No task with this id is scheduled' } },
     async handle({ app, id, input, maySend }) {
       const report = await app.control.reschedule(id, { ...input, check: maySend });
-      return report && { message: describeReschedule(id, report) };
+      return report && describeReschedule(id, report);
     },
   }),
   operation({

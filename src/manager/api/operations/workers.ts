@@ -7,7 +7,7 @@ import { InputError } from '../../../errors.ts';
 import * as documents from '../documents.ts';
 import type { Source } from '../to-document.ts';
 import type { EventSenders } from '../event-senders.ts';
-import { NoInput, operation, pluralize } from './operation.ts';
+import { action, operation, pluralize } from './operation.ts';
 import { poolOf, RESIZE_POOL } from './pools.ts';
 import {
   broadcast,
@@ -81,15 +81,13 @@ export const WORKER_OPERATIONS = [
       return { workers, silentWorkers: silent, keepsEventsOn: eventSenders.keepsOn };
     },
   }),
-  operation({
+  action({
     id: 'enableEvents',
-    method: 'post',
     path: '/cluster/enable-events',
     summary: 'Make workers send task events, until they restart',
     input: z.strictObject({
       workers: z.array(z.string().min(1).max(255)).min(1).max(1000).optional().describe('By default all workers'),
     }),
-    output: documents.ActionResult,
     async handle({ app, eventSenders, input: { workers } }) {
       const options = workers === undefined ? {} : { destination: workers, timeout: CONFIRM_TIMEOUT };
       const replies = await broadcast(app, 'enable_events', {}, options);
@@ -97,35 +95,30 @@ export const WORKER_OPERATIONS = [
       for (const node of confirmed) eventSenders.heard(node);
       const missing = (workers ?? [...replies.keys()]).filter((node) => !confirmed.includes(node));
       const done = `${pluralize(confirmed.length, 'worker')} turned task events on, until the next restart.`;
-      return { message: missing.length === 0 ? done : `${done} No confirmation from ${missing.join(', ')}.` };
+      return missing.length === 0 ? done : `${done} No confirmation from ${missing.join(', ')}.`;
     },
   }),
   RESIZE_POOL,
-  operation({
+  action({
     id: 'cancelConsumer',
-    method: 'post',
     path: '/cluster/workers/{id}/cancel-queue',
     summary: 'Make a worker stop consuming a queue',
     input: z.strictObject({ queue: z.string().min(1).max(255) }),
-    output: documents.ActionResult,
     async handle({ app, id, input: { queue } }) {
       const reply = await requestFrom(app, id, 'cancel_consumer', { queue });
       if (reply === undefined) return null;
       const { error } = fieldsOf(reply);
       if (typeof error === 'string') throw new InputError(`${id} refused to cancel the queue: ${error}`);
-      return { message: `${id} no longer consumes ${queue}.` };
+      return `${id} no longer consumes ${queue}.`;
     },
   }),
-  operation({
+  action({
     id: 'shutDownWorker',
-    method: 'post',
     path: '/cluster/workers/{id}/shutdown',
     summary: 'Shut a worker down, after its running tasks',
-    input: NoInput,
-    output: documents.ActionResult,
     async handle({ app, id }) {
       await app.control.shutdown({ destination: [id] });
-      return { message: `${id} was told to shut down.` };
+      return `${id} was told to shut down.`;
     },
   }),
 ];
