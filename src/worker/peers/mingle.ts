@@ -12,7 +12,6 @@ import { pyRepr } from '../../protocol/values/python-repr.ts';
 import { errorMessage } from '../../util/values/error-message.ts';
 import type { LimitedSet } from '../../util/values/limited-set.ts';
 import { broadcastRequest, type BroadcastRequestOptions } from './broadcast-request.ts';
-import { pyTypeName } from '../control/python-types.ts';
 
 export interface MingleOptions extends BroadcastRequestOptions {
   readonly nodename: string;
@@ -77,7 +76,7 @@ export function readRevoked(revoked: unknown): Map<string, number> {
     const time: unknown = Array.isArray(value) ? value[0] : value;
     if (typeof time !== 'number')
       throw new PythonError('ValueError', [
-        `Expecting float timestamp, got type <class '${pyTypeName(time)}'> with value: ${pyStr([time])}`,
+        `Expecting float timestamp, got type ${pyType(time)} with value: ${pyStr([time])}`,
       ]);
     times.set(id, time);
   }
@@ -97,4 +96,10 @@ function writeRevoked(revoked: LimitedSet): Record<string, [time: number, id: st
  */
 function asFloat(time: number): number {
   return Number.isInteger(time) ? time + 1e-6 : time;
+}
+
+function pyType(value: unknown): string {
+  const names: Readonly<Record<string, string>> = { string: 'str', boolean: 'bool', bigint: 'int' };
+  const name = value === null ? 'NoneType' : Array.isArray(value) ? 'list' : (names[typeof value] ?? 'dict');
+  return `<class '${name}'>`;
 }
