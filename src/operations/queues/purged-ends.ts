@@ -77,11 +77,10 @@ export class PurgedEnds {
     const notifyJob = (message: Message): Promise<void> => this.#failFollowers(message).catch(this.#noteFailure);
     const others = await endPurgedJobs(this.#ports, messages, sinceMs, notifyJob).catch(this.#noteFailure);
     if (others === undefined || hasFailed()) return others ?? messages;
-    for (const [at, message] of others.entries()) {
-      await this.#notify(message).catch(this.#noteFailure);
-      if (hasFailed()) return others.slice(at);
-    }
-    return [];
+    // Side by side, so that the backend combines their writes.
+    const outcomes = await Promise.allSettled(others.map((message) => this.#notify(message)));
+    for (const outcome of outcomes) if (outcome.status === 'rejected') this.#noteFailure(outcome.reason);
+    return others.filter((_, at) => outcomes[at]?.status === 'rejected');
   }
 
   // An invalid message affects only itself. Any other error probably means that the result backend is full or

@@ -117,6 +117,16 @@ test('an export takes fewer round trips than it has jobs, keeps their order, and
   expect(roundTrips).toBeLessThan(COUNT);
 });
 
+test('a purge takes fewer round trips than it fails parts of a chord', async () => {
+  const sender = appOn(url);
+  const parts = numbers.map(() => sender.signature('large.part'));
+  const result = await chord(parts, sender.signature('large.body')).applyAsync();
+  const { outcome, roundTrips } = await measured(() => app.control.purge());
+  expect(outcome).toBe(COUNT);
+  await expect(result.get({ followParents: false })).rejects.toThrow('purged');
+  expect(roundTrips).toBeLessThan(COUNT / 2);
+});
+
 test('callers that time out together share the check of their queue', async () => {
   const sent = await Promise.all(numbers.map(() => app.sendTask('large.unserved')));
   const reason = 'it waits in queue celery, which no responding worker consumes';
