@@ -9,17 +9,20 @@ import type { ManagerPorts } from './ports.ts';
 import { JobNotFoundError } from '../errors.ts';
 
 const POLL_INTERVAL_MS = 2000;
+/** Each read fetches up to 1,000 steps. Without a delay after it, one listener to a busy job would occupy a whole core. */
+const DELAY_MS_PER_STEP = 1;
 
 export async function* jobEvents(
   { backend, reader }: ManagerPorts,
   id: string,
   signal?: AbortSignal,
 ): AsyncGenerator<Job, void, undefined> {
-  const wakeup = new Wakeup();
+  const [wakeup, delay] = [new Wakeup(), new Wakeup()];
+  const wakeAtOnce = (): void => [wakeup, delay].forEach((each) => each.notify());
   const stopping = new AbortController();
   const stop = (): void => {
     stopping.abort();
-    wakeup.notify();
+    wakeAtOnce();
   };
   const watched = new Set<string>();
   const watch = (taskId: string): void => {
@@ -27,7 +30,7 @@ export async function* jobEvents(
     void backend
       .wait(taskId, { signal: stopping.signal, onUpdate: () => wakeup.notify() })
       .catch(() => undefined)
-      .finally(() => wakeup.notify());
+      .finally(wakeAtOnce);
   };
   signal?.addEventListener('abort', stop, { once: true });
   if (signal?.aborted === true) stop();
@@ -45,7 +48,11 @@ export async function* jobEvents(
       const unwatched = [...new Set([id, job.latest.jobId])].filter((each) => !watched.has(each));
       // After a new subscription, read again at once, because a change may have come before it.
       if (unwatched.length > 0) unwatched.forEach(watch);
-      else await wakeup.wait(POLL_INTERVAL_MS);
+      else {
+        const delayMs = (job.steps?.length ?? 0) * DELAY_MS_PER_STEP;
+        if (delayMs > 0) await delay.wait(delayMs);
+        await wakeup.wait(POLL_INTERVAL_MS - delayMs);
+      }
     } while (!stopping.signal.aborted);
   } finally {
     signal?.removeEventListener('abort', stop);

@@ -301,6 +301,7 @@ export class JobManager {
   /**
    * Yields the job immediately and again after each change, until it has finished, and so has any job that continues it.
    * After a resume, the job keeps its id and is `resumed` or `failed`, and its `latest` shows the new job.
+   * Quick changes are merged, and a job with 1,000 steps is yielded about once a second. Its end is yielded at once.
    * @throws JobNotFoundError if the job does not exist.
    */
   async *events(id: string, options: { readonly signal?: AbortSignal } = {}): AsyncGenerator<Job, void, undefined> {

@@ -127,6 +127,31 @@ test('a purge takes fewer round trips than it fails parts of a chord', async () 
   expect(roundTrips).toBeLessThan(COUNT / 2);
 });
 
+test('the events of a job with 1,000 steps read it about once a second, however often it reports', async () => {
+  const worker = appOn(url);
+  const watching = Promise.withResolvers<undefined>();
+  const job = worker.task('large.job', { bind: true, job: true }, async (task) => {
+    await Promise.all(Array.from({ length: 1000 }, (_, at) => task.step(`step ${at}`, () => at)));
+    await task.progress(0, COUNT);
+    await watching.promise;
+    for (const at of numbers) await task.progress(at + 1, COUNT);
+  });
+  autoClose(await startTestWorker(worker));
+  const jobs = autoClose(new JobManager(worker));
+  const id = await jobs.createJob(job);
+  await until('the steps', async () => (await jobs.getJob(id)).progress?.total === COUNT);
+  const reads = jest.spyOn((await jobs.parts()).reader, 'one');
+  const startedAt = performance.now();
+  const statuses: string[] = [];
+  for await (const { status } of jobs.events(id)) {
+    statuses.push(status);
+    watching.resolve(undefined);
+  }
+  expect(statuses.at(-1)).toBe('completed');
+  // The further ones are the reads before and after the subscription, and at the end.
+  expect(reads.mock.calls.length).toBeLessThan((performance.now() - startedAt) / 1000 + 5);
+});
+
 test('callers that time out together share the check of their queue', async () => {
   const sent = await Promise.all(numbers.map(() => app.sendTask('large.unserved')));
   const reason = 'it waits in queue celery, which no responding worker consumes';
