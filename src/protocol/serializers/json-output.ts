@@ -80,7 +80,10 @@ export class JsonOutput {
   /** Appends a string literal. Like Python's `json.dumps`, it escapes everything but printable ASCII. */
   string(text: string): void {
     const { length } = text;
-    if (length >= LONG) return this.#longString(text);
+    if (length >= LONG) {
+      this.#longString(text);
+      return;
+    }
     const bytes = this.#reserve(MAX_ESCAPE_LENGTH * length + 2);
     let end = this.#length;
     bytes[end++] = QUOTE;
