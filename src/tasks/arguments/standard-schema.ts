@@ -1,9 +1,7 @@
-/**
- * The subset of the Standard Schema interface, version 1, that tasks use. zod 3.24 and later, valibot and arktype
- * implement it. It is declared here so that the task layer does not depend on a validation library.
- */
+/** Declares Standard Schema, so that the task layer depends on no validation library, and reads a schema's fields. */
 import { tryOr } from '../../util/values/try-or.ts';
 
+/** The subset of the Standard Schema interface, version 1, that tasks use. zod 3.24 and later, valibot and arktype implement it. */
 export interface StandardSchema<Input = unknown, Output = Input> {
   /** The property through which a schema library exposes its validation function and its types. */
   readonly '~standard': {
