@@ -1,6 +1,6 @@
 /** The option `state` of lists and cursors. */
 import { dumps, EncodedJson } from '../../../../protocol/serializers/json.ts';
-import { orUndefined } from '../../../../util/values/or-undefined.ts';
+import { tryOr } from '../../../../util/values/try-or.ts';
 import type { StoredValue, StoredValues } from './stored-values.ts';
 
 /** The fields of a checkpoint that have the state. */
@@ -52,6 +52,6 @@ export class SharedState<State> {
 
   /** A saved state can be used although the original cannot be serialized. */
   #textOfOriginal(): string | undefined {
-    return orUndefined(() => this.#values.encode(this.#original).text);
+    return tryOr(() => this.#values.encode(this.#original).text, undefined);
   }
 }

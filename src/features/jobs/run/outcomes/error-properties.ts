@@ -10,7 +10,7 @@ import { cutText } from '../../../../util/values/cut-text.ts';
 import { maskedText, STARS } from '../../../../util/values/masked-text.ts';
 import { isPlainObject } from '../../../../util/values/objects.ts';
 import { isSecretLabel, type SecretNames } from '../../../../util/values/secret-names.ts';
-import { orUndefined } from '../../../../util/values/or-undefined.ts';
+import { tryOr } from '../../../../util/values/try-or.ts';
 
 /** The keys that lead from a thrown value to one of its properties. */
 export type PropertyPath = readonly string[];
@@ -64,7 +64,7 @@ export class PropertyCopier {
     if (value === null || value === undefined || typeof value === 'boolean') return value;
     this.#values -= 1;
     // A proxy, getter or iterator may throw, and must not replace the step's own error.
-    const copy = this.#isSecret(value, path) ? STARS : orUndefined(() => this.#copy(value, path));
+    const copy = this.#isSecret(value, path) ? STARS : tryOr(() => this.#copy(value, path), undefined);
     if (copy === undefined || (typeof copy === 'string' && copy !== value)) this.lose(path);
     return copy;
   }

@@ -18,7 +18,7 @@ import { valueOf } from '../../../../results/value.ts';
 import { partsOf, type TaskContext } from '../../../../tasks/context/context.ts';
 import { headerConfigOf } from '../../../../tasks/context/passed-headers.ts';
 import { Chunker } from '../../../../util/async/chunker.ts';
-import { orUndefined } from '../../../../util/values/or-undefined.ts';
+import { tryOr } from '../../../../util/values/try-or.ts';
 import { hashOf } from '../../store/format/call.ts';
 import type { ChildCall, Rank } from '../../store/format/journal-fields.ts';
 import type { Activity } from '../tree/activity.ts';
@@ -301,7 +301,7 @@ export function failedCall(error: Error, retries: number): ChildCall {
 
 function withoutId<Call>(call: Call, id: string): Call {
   // It may have a test double, or a value for another serializer.
-  return orUndefined(() => loads(dumps(call).replaceAll(id, '')) as Call) ?? call;
+  return tryOr(() => loads(dumps(call).replaceAll(id, '')) as Call, call);
 }
 
 /** The error is copied, because the parent may wait for longer than the child's result is kept. */

@@ -1,6 +1,6 @@
 /** The calls that a job's steps have open. A job owns them, except those that it has only joined. */
 import { loads } from '../../../../protocol/serializers/json.ts';
-import { orUndefined } from '../../../../util/values/or-undefined.ts';
+import { tryOr } from '../../../../util/values/try-or.ts';
 import { NOTE_PREFIXES, RESULT_PREFIX, type ChildCall, type JournalStore } from '../format/journal-fields.ts';
 import { nullIfCorrupt } from '../format/record.ts';
 import type { StoredJob } from './stored-job.ts';
@@ -91,6 +91,6 @@ export async function cancelCalls(jobs: Jobs | null, revoke: Revoke, ids: readon
 
 /** The job's next run reports a damaged journal. */
 function lastCall(text: string): ChildCall | undefined {
-  const call = orUndefined(() => (loads(text) as ChildCall[]).at(-1));
+  const call = tryOr(() => (loads(text) as ChildCall[]).at(-1), undefined);
   return typeof call?.id === 'string' ? call : undefined;
 }

@@ -12,7 +12,7 @@ import { headerValue, scopedKey, type ScopeConfig } from '../../../../protocol/s
 import { dumps } from '../../../../protocol/serializers/json.ts';
 import { acceptSet } from '../../../../protocol/serializers/serializers.ts';
 import { pyRepr } from '../../../../protocol/values/python-repr.ts';
-import { orUndefined } from '../../../../util/values/or-undefined.ts';
+import { tryOr } from '../../../../util/values/try-or.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -49,7 +49,7 @@ export function hashOf(config: ScopeConfig, { task, args, kwargs, headers }: Cal
 /** Returns the hash of values that have come in a message. */
 export function digestOf(values: readonly unknown[]): string {
   // Pickle and YAML carry values that JSON cannot, such as sets.
-  return hash('sha256', orUndefined(() => dumps(values)) ?? pyRepr(values), 'hex').slice(0, HASH_LENGTH);
+  return hash('sha256', tryOr(() => dumps(values), undefined) ?? pyRepr(values), 'hex').slice(0, HASH_LENGTH);
 }
 
 /** Reads a call from its message. The decoded arguments of a run do not serve, because its handler may have changed them. */

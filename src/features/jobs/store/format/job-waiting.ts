@@ -2,7 +2,7 @@
 import type { SuspendedMessages } from '../../../../broker/places/suspended.ts';
 import type { WaitingStep } from '../../../../protocol/waits.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
-import { orUndefined } from '../../../../util/values/or-undefined.ts';
+import { tryOr } from '../../../../util/values/try-or.ts';
 
 /** The waits of a job that no worker is running. */
 export interface JobWaiting {
@@ -19,7 +19,7 @@ export interface WaitingRecord extends JobWaiting {
 
 /** Returns null for a missing or damaged record. */
 export function parseWaiting(text: string | null | undefined): WaitingRecord | null {
-  const record = orUndefined((): unknown => JSON.parse(text ?? 'null'));
+  const record = tryOr((): unknown => JSON.parse(text ?? 'null'), undefined);
   return isObjectNotArray(record) && Array.isArray(record['steps']) ? (record as unknown as WaitingRecord) : null;
 }
 

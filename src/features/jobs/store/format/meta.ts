@@ -9,7 +9,7 @@ import { Uuid } from '../../../../protocol/values/typed-values.ts';
 import { dumps, loads } from '../../../../protocol/serializers/json.ts';
 import { textOrNull } from '../../../../util/values/text-or-null.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
-import { orUndefined } from '../../../../util/values/or-undefined.ts';
+import { tryOr } from '../../../../util/values/try-or.ts';
 import { readStatus } from './status.ts';
 
 /** A job's meta, with the field names of the stored JSON. Times are ISO 8601 strings in UTC. */
@@ -73,7 +73,7 @@ export function readMeta(key: string, text: string | null): JobMeta | null {
 
 /** Returns null for a corrupt meta, which the job manager and the worker report. */
 export function metaIfValid(text: string | null): JobMeta | null {
-  return orUndefined(() => readMeta('', text)) ?? null;
+  return tryOr(() => readMeta('', text), null);
 }
 
 export function writeMeta(meta: JobMeta): string {

@@ -5,7 +5,7 @@
  */
 import { readHash, readStartVersion, readSteps, type JobStep, type JournalStore } from '../format/journal-fields.ts';
 import { FIELD } from '../format/record.ts';
-import { orUndefined } from '../../../../util/values/or-undefined.ts';
+import { tryOr } from '../../../../util/values/try-or.ts';
 
 /** lua/keep-steps.lua has the same number. */
 const MAX_KEPT_STEPS = 100;
@@ -37,7 +37,7 @@ export async function readKeptSteps(
 
 /** Returns no rows for a damaged text. They are only displayed. */
 function parseRows(text: string): Row[] {
-  const rows = orUndefined((): unknown => JSON.parse(text));
+  const rows = tryOr((): unknown => JSON.parse(text), undefined);
   return Array.isArray(rows) ? (rows as Row[]).filter((row) => Array.isArray(row) && typeof row[0] === 'string') : [];
 }
 

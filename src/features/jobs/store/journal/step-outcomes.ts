@@ -1,6 +1,6 @@
 /** Reads the outcome of one step from a job's journal, for display. A damaged one counts as missing. */
 import { loads } from '../../../../protocol/serializers/json.ts';
-import { orUndefined } from '../../../../util/values/or-undefined.ts';
+import { tryOr } from '../../../../util/values/try-or.ts';
 import {
   NOTE_PREFIXES,
   readFields,
@@ -39,5 +39,5 @@ export async function readChildFailure(
 
 /** Returns undefined for the empty text of a step that has returned nothing, too. */
 function decoded(text: string | null | undefined): unknown {
-  return orUndefined(() => loads(text ?? ''));
+  return tryOr(() => loads(text ?? ''), undefined);
 }

@@ -5,7 +5,7 @@ import { dumps } from '../../../../protocol/serializers/json.ts';
 import { READY_STATES, STARTED, WAITING_STATES } from '../../../../protocol/states.ts';
 import { withTimeout } from '../../../../util/async/with-timeout.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
-import { orUndefined } from '../../../../util/values/or-undefined.ts';
+import { tryOr } from '../../../../util/values/try-or.ts';
 import type { JobStore } from '../access/store.ts';
 import type { RecordChanges } from '../format/record.ts';
 
@@ -45,7 +45,7 @@ export async function keepLastProgress(
 export function progressFields(progress: unknown): RecordChanges {
   if (!isObjectNotArray(progress)) return {};
   // Another result serializer can store values that JSON cannot.
-  const whole = orUndefined(() => dumps(progress));
+  const whole = tryOr(() => dumps(progress), undefined);
   if (whole !== undefined && whole.length <= MAX_LENGTH) return { lastProgress: whole };
   const { current, total, percentage, message } = progress;
   const numbers = Object.entries({ current, total, percentage }).filter(([, value]) => typeof value === 'number');
