@@ -12,6 +12,7 @@ describe.each([
   ['the ends without an outcome', 'ends', dumpsFor(15)],
   ['the additions and hashes of lists, and the sends and failures of steps', 'lists', dumpsFor(16)],
   ['run records, the times of canvases and the runs of a beat', 'runs', dumpsFor(16)],
+  ['the types of values, omitted arguments, and held and next steps', 'values', dumpsFor(17)],
 ])('%s', (_data, check, dumps) => {
   test.each(dumps)('are read from a dump of format $format without loss', async ({ folder }) => {
     expect(await runCheck(`data/${check}.mjs`, folder)).toMatch(/^([1-9]\d*) of \1 items opened whole$/);

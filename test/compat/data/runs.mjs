@@ -67,14 +67,14 @@ async function make(server, file) {
   await app.control.revoke('revoked');
   await reach('the revoke is logged', () => broker.call('ZCARD', 'celeriac:revoke-log'));
   await reach('the task hangs', () => broker.call('EXISTS', 'hanging'));
-  await manager.close();
-  await app.close();
   await worker.stop('SIGKILL');
 
   // The purge cannot read the list that it has detached, and so leaves it as a crash would.
   await broker.call('ACL', 'SETUSER', 'default', '-lrange');
-  await program.command('purge', '-f', '-Q', 'purged').ended;
+  await app.control.purge({ queues: ['purged'] }).catch(() => undefined);
   await reach('the purge is unfinished', () => broker.call('ZCARD', 'celeriac:purges'));
+  await manager.close();
+  await app.close();
 
   // Only the log tells of the revoke, as after three hours. Workers would delete the records after 7 days.
   await broker.call('DEL', 'celeriac:revoked', 'celeriac:revoked-messages', 'celeriac:expiry');
