@@ -9,8 +9,8 @@ import { openRedis } from '../redis/connection/connection.ts';
 import { nowAndPeriodic } from '../util/async/periodic.ts';
 import { withTimeout } from '../util/async/with-timeout.ts';
 import { errorMessage } from '../util/values/error-message.ts';
-import { isObjectNotArray } from '../util/values/objects.ts';
-import { tryOr } from '../util/values/try-or.ts';
+import { isObjectNotArray, objectOrEmpty } from '../util/values/objects.ts';
+import { jsonOrNull } from '../util/values/json-text.ts';
 import { isTime } from './run.ts';
 import type { EntryStatus } from './scheduler.ts';
 
@@ -68,8 +68,7 @@ export async function readReports(app: CoreApp): Promise<BeatReport[]> {
 }
 
 function parse(text: string): Pick<BeatReport, 'reportedAt' | 'startedAt' | 'entries'> | null {
-  const { reportedAt, startedAt, entries } =
-    tryOr(() => JSON.parse(text) as Record<string, unknown> | null, null) ?? {};
+  const { reportedAt, startedAt, entries } = objectOrEmpty(jsonOrNull(text));
   if (!isTime(reportedAt) || !Array.isArray(entries)) return null;
   return { reportedAt, startedAt: isTime(startedAt) ? startedAt : undefined, entries: entries.filter(isStatus) };
 }

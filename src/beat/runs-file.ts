@@ -11,6 +11,7 @@ import { decodeText } from '../config/read-text.ts';
 import { ConfigError } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import { isSpecial, replaceFile } from '../util/system/replace-file.ts';
+import { jsonOrNull } from '../util/values/json-text.ts';
 import { tryOr } from '../util/values/try-or.ts';
 import type { EntryRuns } from './entry.ts';
 import { isTime, readRun, type Run } from './run.ts';
@@ -203,7 +204,7 @@ export function peekRuns(path: string): StoredRuns['runs'] | null {
 }
 
 function parse(text: string): StoredRuns | null {
-  const data = tryOr(() => JSON.parse(text) as unknown, null);
+  const data = jsonOrNull(text);
   if (!isPlainObject(data) || data['format'] !== FORMAT || typeof data['zone'] !== 'string') return null;
   if (!isPlainObject(data['entries'])) return null;
   const runs = new Map<string, StoredEntry>();

@@ -6,7 +6,7 @@ import { nested } from '../canvas/nesting.ts';
 import { Signature } from '../canvas/signature.ts';
 import { IllegalStateError } from '../errors.ts';
 import { hasScopeHeader, type ScopeConfig } from '../protocol/scope.ts';
-import { isObjectNotArray, recordOf } from '../util/values/objects.ts';
+import { isObjectNotArray, objectOrEmpty } from '../util/values/objects.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -27,12 +27,12 @@ export function requireScope(
   // A beat sends each entry with the headers that it was given.
   if (headers['celery_beat_task'] === true) return;
   const check = (taskName: unknown, own: unknown, next: readonly unknown[]): void => {
-    if (hasScopeHeader(config, recordOf(own))) return;
+    if (hasScopeHeader(config, objectOrEmpty(own))) return;
     const sharing = sharingOf(String(taskName));
     if (sharing !== undefined) throw scopeError(config, String(taskName), sharing);
     for (const signature of next.flat().filter(isObjectNotArray).map(wireForm)) {
-      const { headers: given, link, link_error: linkError } = recordOf(signature['options']);
-      const { tasks, header, body } = recordOf(signature['subtask_type'] && signature['kwargs']);
+      const { headers: given, link, link_error: linkError } = objectOrEmpty(signature['options']);
+      const { tasks, header, body } = objectOrEmpty(signature['subtask_type'] && signature['kwargs']);
       nested(() => check(signature['task'], given, [link, linkError, tasks, header, body]));
     }
   };

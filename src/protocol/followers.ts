@@ -3,7 +3,7 @@
  * no messages yet, so their ids appear only in the bodies of the messages before them. The signatures come from any
  * sender, so whatever is malformed is skipped.
  */
-import { isObjectNotArray, listOf, recordOf } from '../util/values/objects.ts';
+import { isObjectNotArray, listOf, objectOrEmpty } from '../util/values/objects.ts';
 import { textOrNull } from '../util/values/text-or-null.ts';
 import { MAX_SIGNATURE_DEPTH } from './signature.ts';
 import { idString } from './typed-ids.ts';
@@ -62,8 +62,8 @@ export function followersOf(
   function add(signature: unknown, from: Position, depth: number): Position {
     if (!isObjectNotArray(signature) || depth > MAX_SIGNATURE_DEPTH || found.length >= max) return from;
     const [kwargs, options, type] = [
-      recordOf(signature['kwargs']),
-      recordOf(signature['options']),
+      objectOrEmpty(signature['kwargs']),
+      objectOrEmpty(signature['options']),
       signature['subtask_type'],
     ];
     if (type === 'chain') return addInOrder(listOf(kwargs['tasks']), from, depth + 1);

@@ -8,7 +8,7 @@
  */
 import { BackendError } from '../../errors.ts';
 import type { PartPlace } from '../chords.ts';
-import { tryOr } from '../../util/values/try-or.ts';
+import { jsonOrNull } from '../../util/values/json-text.ts';
 
 /** The first element of a task's result tuple. */
 type Head = [id: string, parent: unknown];
@@ -37,7 +37,7 @@ export class ChordCounter {
   /** @throws BackendError if `subTasks` is not a list of result tuples */
   constructor(subTasks: string, count: number) {
     this.count = count;
-    const tuples = tryOr((): unknown => JSON.parse(subTasks), null);
+    const tuples = jsonOrNull(subTasks);
     if (!Array.isArray(tuples)) throw unreadable();
     this.#tuples = tuples;
     this.members = this.#tuples.map((tuple, index) => this.#read(tuple, index, 0));

@@ -7,7 +7,7 @@ import { ConfigError, DecodeError } from '../../errors.ts';
 import { dumps, EncodedJson, loads } from '../../protocol/serializers/json.ts';
 import { floatRepr } from '../../protocol/values/python-number.ts';
 import { fromWireOptions, toWireOptions } from '../../tasks/options/send-options.ts';
-import { tryOr } from '../../util/values/try-or.ts';
+import { jsonOrNull } from '../../util/values/json-text.ts';
 import type { EntryDefinition } from '../entry.ts';
 import { hasLastDay } from '../schedules/crontab-fields.ts';
 import { Crontab } from '../schedules/crontab.ts';
@@ -104,7 +104,7 @@ export function writeChange(change: ScheduleChange, lastRunAt: number | null): s
 
 /** Returns the stored change, unless it is invalid, or a beat that does not remove it has recorded a run since. */
 export function currentChange(text: Buffer | null, lastRunAt: number | null): ScheduleChange | undefined {
-  const stored = text && tryOr(() => JSON.parse(text.toString()) as { lastRunAt: unknown } | null, null);
+  const stored = jsonOrNull(text?.toString()) as { lastRunAt: unknown } | null;
   return stored?.lastRunAt === lastRunAt ? readChange(stored) : undefined;
 }
 

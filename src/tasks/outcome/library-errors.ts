@@ -4,7 +4,7 @@
  * error has decided what it means.
  */
 import { identifyError } from '../../protocol/values/error-identity.ts';
-import { recordOf } from '../../util/values/objects.ts';
+import { objectOrEmpty } from '../../util/values/objects.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -47,7 +47,7 @@ export function readLibraryError(thrown: object): { readonly inner: object; read
   const error = thrown as Fields;
   const { name, message } = error;
   if (name === 'TypeError' && (message === 'fetch failed' || message === 'terminated')) {
-    const inner = recordOf(error['cause']);
+    const inner = objectOrEmpty(error['cause']);
     const isOfNetwork = typeof inner['code'] === 'string' && !BAD_REQUESTS.test(inner['code']);
     return { inner, names: isOfNetwork ? ['ConnectionError'] : [] };
   }
@@ -56,8 +56,10 @@ export function readLibraryError(thrown: object): { readonly inner: object; read
     return { inner: error, names: prismaNames({ meta: { driverAdapterError: error } }) };
   if (String(name).startsWith('PrismaClient')) return { inner: error, names: prismaNames(error) };
   // Prisma 8 wraps the error once more if a commit or rollback fails.
-  const outer = /^RUNTIME\.TRANSACTION_\w+_FAILED$/u.test(String(error['code'])) ? recordOf(error['cause']) : error;
-  const inner = recordOf(unwrapped(outer));
+  const outer = /^RUNTIME\.TRANSACTION_\w+_FAILED$/u.test(String(error['code']))
+    ? objectOrEmpty(error['cause'])
+    : error;
+  const inner = objectOrEmpty(unwrapped(outer));
   if (outer['name'] === 'SqlConnectionError') return { inner, names: ['OperationalError', 'ConnectionError'] };
   const isMatch = name === 'SequelizeConnectionAcquireTimeoutError' || isOperational(inner);
   return { inner, names: isMatch ? ['OperationalError'] : [] };
@@ -86,8 +88,8 @@ function isOperational(error: Fields): boolean {
 
 function prismaNames({ name, message, code, errorCode, meta }: Fields): string[] {
   // A raw query has one code for every failure, and the database's own is among the details.
-  const { kind, originalCode = recordOf(meta)['code'] } = recordOf(
-    recordOf(recordOf(meta)['driverAdapterError'])['cause'],
+  const { kind, originalCode = objectOrEmpty(meta)['code'] } = objectOrEmpty(
+    objectOrEmpty(objectOrEmpty(meta)['driverAdapterError'])['cause'],
   );
   const codes = [code, errorCode, kind].map(String);
   if (codes.some((each) => PRISMA_LOST.test(each) || LOST_CODES.test(each)))

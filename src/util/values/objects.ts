@@ -28,7 +28,7 @@ export function listOf(value: unknown): unknown[] {
 }
 
 /** Returns an object that is not an array as it is, and an empty object for any other value. */
-export function recordOf(value: unknown): Record<string, unknown> {
+export function objectOrEmpty(value: unknown): Record<string, unknown> {
   return isObjectNotArray(value) ? value : {};
 }
 

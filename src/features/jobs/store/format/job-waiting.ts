@@ -2,7 +2,7 @@
 import type { SuspendedMessages } from '../../../../broker/places/suspended.ts';
 import type { WaitingStep } from '../../../../protocol/waits.ts';
 import { isObjectNotArray } from '../../../../util/values/objects.ts';
-import { tryOr } from '../../../../util/values/try-or.ts';
+import { jsonOrNull } from '../../../../util/values/json-text.ts';
 
 /** The waits of a job that no worker is running. */
 export interface JobWaiting {
@@ -19,7 +19,7 @@ export interface WaitingRecord extends JobWaiting {
 
 /** Returns null for a missing or damaged record. */
 export function parseWaiting(text: string | null | undefined): WaitingRecord | null {
-  const record = tryOr((): unknown => JSON.parse(text ?? 'null'), undefined);
+  const record = jsonOrNull(text);
   return isObjectNotArray(record) && Array.isArray(record['steps']) ? (record as unknown as WaitingRecord) : null;
 }
 

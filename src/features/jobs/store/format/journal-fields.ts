@@ -25,7 +25,7 @@ import type { TaskMeta } from '../../../../protocol/result-meta.ts';
 import type { WaitingStep } from '../../../../protocol/waits.ts';
 import type { STEP_STATES } from './step-states.ts';
 import type { RedisPort } from '../../../../redis/base/port.ts';
-import { tryOr } from '../../../../util/values/try-or.ts';
+import { jsonOrNull } from '../../../../util/values/json-text.ts';
 import type { JobKeys } from './keys.ts';
 import { nullIfCorrupt } from './record.ts';
 
@@ -258,7 +258,7 @@ export function shownStep(
 
 /** Returns null for a missing or damaged record. A record never decides whether its step runs, only the order of a replay. */
 export function parseStep(text: string | null): StepRecord | null {
-  const step = tryOr(() => JSON.parse(text ?? 'null') as StepRecord | null, undefined);
+  const step = jsonOrNull(text) as StepRecord | null;
   return typeof step?.name === 'string' ? step : null;
 }
 

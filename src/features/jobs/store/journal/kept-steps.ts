@@ -5,7 +5,7 @@
  */
 import { readHash, readStartVersion, readSteps, type JobStep, type JournalStore } from '../format/journal-fields.ts';
 import { FIELD } from '../format/record.ts';
-import { tryOr } from '../../../../util/values/try-or.ts';
+import { jsonOrNull } from '../../../../util/values/json-text.ts';
 
 /** lua/keep-steps.lua has the same number. */
 const MAX_KEPT_STEPS = 100;
@@ -37,7 +37,7 @@ export async function readKeptSteps(
 
 /** Returns no rows for a damaged text. They are only displayed. */
 function parseRows(text: string): Row[] {
-  const rows = tryOr((): unknown => JSON.parse(text), undefined);
+  const rows = jsonOrNull(text);
   return Array.isArray(rows) ? (rows as Row[]).filter((row) => Array.isArray(row) && typeof row[0] === 'string') : [];
 }
 
