@@ -161,6 +161,8 @@ describe('the task history without a manager', () => {
     const joined = await chord([tasks.charge.s(2)], tasks.echo.s()).applyAsync();
     for (const sent of [chained, joined]) await expect(sent.get({ timeout: 60 })).rejects.toThrow('declined');
     const job = await fail('job', 3);
+    // A failure is kept only after its chain or chord has failed.
+    await until('all failures to be kept', async () => (await app.history.list({ name: 'charge' })).total === 2);
     state.isMended = true;
     const { sent, refused } = await app.history.rerunAll({});
     expect(sent.flatMap(({ notes }) => notes)).toEqual([expect.stringContaining("the chord's body will not run")]);
@@ -355,6 +357,7 @@ describe('the task history with managers', () => {
     const { url, fail, result } = await shop();
     const api = await startJobApi(url, { celeriacManagerTasks: ['charge'] });
     const [allowed, other, letter] = [await fail('charge', 1), await fail('once', 2), await fail('listed', 3)];
+    await until('the dead letter', () => api.app.deadLetters.get(letter));
     const ask = (path: string, body: unknown) => api.ask(keyOf('root'), 'POST', path, body);
     expect((await ask('/history/rerun', { ids: [other] })).status).toBe(403);
     expect((await ask('/dead-letters/requeue', { ids: [letter] })).status).toBe(403);

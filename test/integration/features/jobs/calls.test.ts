@@ -122,10 +122,13 @@ describe('a task with steps', () => {
           return ttls.every((ttl) => (name === 'load.job' ? ttl === -1 : Number(ttl) > days * DAY - 600));
         });
       await outlast(11);
-      await until('the move', () => app.control.reschedule(id, { countdown: 30 * DAY }).catch(() => null));
+      // The message cannot be moved while the worker takes it from the queue and parks it.
+      const move = (countdown: number) =>
+        until('the move', () => app.control.reschedule(id, { countdown }).catch(() => null));
+      await move(30 * DAY);
       await outlast(31);
       await go(name);
-      await app.control.reschedule(id, { countdown: 0 });
+      await move(0);
       expect(await app.asyncResult(id).get()).toBe(`read ${name}`);
       expect(await did()).toHaveLength(2);
     },

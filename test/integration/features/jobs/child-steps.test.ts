@@ -67,6 +67,8 @@ test('cancelling the job revokes its child', async () => {
 test('a step waits beyond result_expires while its call is queued, and throws once the message is gone', async () => {
   const { app, port, lines } = await open([], { RESULT_EXPIRES: '1' });
   const result = await app.sendTask('parent', { args: ['lost', { queue: 'unserved' }] });
+  // The outcome expires after a second, so the subscription comes first.
+  const failure = result.get().catch((error: unknown) => error);
   const dueTimes = new Set<unknown>();
   await until('two checks', async () => {
     const [, score] = (await port.command('ZRANGE', 'celeriac:parked:celery', 0, 0, 'WITHSCORES')) as string[];
@@ -75,7 +77,7 @@ test('a step waits beyond result_expires while its call is queued, and throws on
   expect(await lines('parent runs')).toHaveLength(1);
   expect(await port.command('LLEN', 'unserved')).toBe(1);
   await port.command('DEL', 'unserved');
-  await expect(result.get()).rejects.toThrow('has found no outcome of child');
+  expect(await failure).toMatchObject({ message: expect.stringContaining('has found no outcome of child') });
 });
 
 describe('a step whose child fails', () => {

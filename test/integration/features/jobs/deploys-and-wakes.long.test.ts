@@ -310,7 +310,8 @@ describe('a job that replaces itself', () => {
       async () => (await api.app.control.listWaiting({ state: 'scheduled' })).tasks[0]?.canStart,
     );
     const lines = await deploy(handler(1));
-    await api.app.control.reschedule(id, { countdown: 0 });
+    // The message cannot be moved while the new worker takes it from the queue and parks it.
+    await until('the move', () => api.app.control.reschedule(id, { countdown: 0 }).catch(() => null));
     await until('the warning', () => lines.some((line) => line.includes('version 2, but this worker has version 1')));
     await deploy(handler(2), { version: 2 });
     expect(await resultOf(id)).toBe(2);
@@ -333,6 +334,8 @@ describe('a job that replaces itself', () => {
     for (const n of [0, 1, 2]) await manager.sendToJob(id, `message ${n}`, n);
     await deploy(endless([], 'echo'));
     await resultOf(id);
+    // The replacement may end before the run that has sent it.
+    await stopWorker?.();
     expect(await valuesOf(id)).toEqual([]);
     expect(await logOf(id)).toEqual([
       expect.stringContaining('the value "message 2", but replaces itself with another'),

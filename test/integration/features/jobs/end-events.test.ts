@@ -48,6 +48,8 @@ test.each([true, false])(
     await untilRecording(app);
     const jobs = await endPausedJobs(url, settings);
     await expectOneEndEach(app, jobs);
+    // The receiver has its own connection, and may be behind the recorder.
+    await until('the event of the last task', () => events.some((event) => event['name'] === 'last'));
     const ends = events.filter(({ type, hostname }) => END_TYPES.has(type) && hostname.endsWith('@ends'));
     expect(ends.map(({ type, uuid }) => `${type} ${String(uuid)}`).sort()).toEqual(
       [

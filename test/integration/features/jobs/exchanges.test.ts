@@ -1,6 +1,6 @@
 /** Each change of a job's state is one exchange with Redis, and one more after a change by another program. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, jest, test } from '@jest/globals';
 import type { Worker } from '../../../../src/app/worker.ts';
 import { PROGRESS, STORE } from '../../../../src/backend/redis/scripts.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
@@ -248,6 +248,12 @@ const stepRecord = async (index: number): Promise<unknown> =>
 const announces = (name: string) => (command: readonly string[]) =>
   calls(PROGRESS)(command) && command.some((word) => word.startsWith(`{"name":"${name}","state":"running"`));
 
+/** A check for a pause counts for only a second, so a stall of this process would cost a step a further call. */
+function stopClock(): void {
+  const clock = jest.spyOn(performance, 'now').mockReturnValue(performance.now());
+  onCleanup(() => clock.mockRestore());
+}
+
 test.each([
   ['one call if its function returns at once', (): unknown => 1, 1],
   ['two calls if its function waits', () => nextTurn(), 2],
@@ -255,6 +261,7 @@ test.each([
   await start(async (task) => {
     for (const name of ['a', 'b', 'c']) await task.step(name, work);
   });
+  stopClock();
   await send();
   await reaches('completed');
   await until('the ack', async () => (await redis.command('EXISTS', 'unacked')) === 0);
@@ -270,6 +277,7 @@ test('steps that run side by side share their calls, although their results pass
       }),
     ),
   );
+  stopClock();
   await send();
   await reaches('completed');
   expect(sent).toEqual(['job-start', ...progressCalls(3), 'job-end']);
@@ -315,7 +323,8 @@ test('a step shows as running while its function waits, and its result is stored
   await send();
   await until('the record', async () => (await stepRecord(1)) !== null);
   expect(await stepRecord(1)).toMatchObject({ name: 'b', state: 'running', attempts: 1 });
-  const storing = proxy.hold('reply', calls(PROGRESS));
+  // The reply to the record of the start may still be on its way.
+  const storing = proxy.hold('reply', (command) => calls(PROGRESS)(command) && command.includes('celeriac:result:b'));
   release.resolve(undefined);
   const held = await storing;
   expect([seen, await redis.command('HGET', keys.results(ID), 'celeriac:result:b')]).toEqual([[], '2']);

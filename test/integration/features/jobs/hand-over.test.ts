@@ -1,5 +1,6 @@
 /** The option `handOver` with the other features. deploys.test.ts tries it in each pool. */
 import { beforeEach, expect, test } from '@jest/globals';
+import type { Worker } from '../../../../src/app/worker.ts';
 import { brokerSettings } from '../../../../src/broker/base/settings.ts';
 import type { TaskContext, TaskOptions } from '../../../../src/index.ts';
 import { useRedis } from '../../../support/fixture.ts';
@@ -26,7 +27,7 @@ async function deploy(
   {
     handler = (_, rows) => rows(),
     meanwhile,
-  }: { handler?: Handler; meanwhile?: (id: string) => Promise<unknown> } = {},
+  }: { handler?: Handler; meanwhile?: (id: string, worker: Worker) => Promise<unknown> } = {},
 ) {
   const stopping = Promise.withResolvers<undefined>();
   const open = (name: string) => {
@@ -41,8 +42,10 @@ async function deploy(
   await worker.start();
   const result = await send('a');
   await until('the first row has begun', () => seen.includes('old: a1'));
-  await meanwhile?.(result.id);
+  await meanwhile?.(result.id, worker);
   const stopped = worker.stop();
+  // A prefetched message that is requeued after the job would get ahead of it.
+  await until('the requeue of prefetched messages', () => worker.state.reserved.length === 0);
   stopping.resolve(undefined);
   await stopped;
   return { result, startNext: () => open('new').start() };
@@ -54,7 +57,12 @@ test.each([
   ['no limit', {}],
   ['keepOrder', { limits: { concurrency: 1, keepOrder: true } }],
 ])('a job with %s is pending, and continues before the calls behind it', async (_, options) => {
-  const { result, startNext } = await deploy(options, { meanwhile: () => send('b') });
+  const meanwhile = async (_id: string, worker: Worker): Promise<void> => {
+    await send('b');
+    const isLimited = () => shop.app.broker.command('EXISTS', 'celeriac:waiting:celery');
+    await until('the second call to wait', () => worker.state.reserved.length === 1 || isLimited());
+  };
+  const { result, startNext } = await deploy(options, { meanwhile });
   await shop.reaches(result.id, 'pending');
   await startNext();
   await until('both calls have run', () => seen.length === 4);

@@ -92,12 +92,8 @@ test('a retry waits for a worker of its version', async () => {
   await until('the retry', async () => (await manager.getJob(id)).state === 'RETRY');
   await worker.stop();
   const old = await deploy(1, retry);
-  await until('the retry to be due', () =>
-    client.control.reschedule(id, { countdown: 0 }).then(
-      () => true,
-      () => false,
-    ),
-  );
+  // The search misses a message that the worker takes from the queue meanwhile, and then returns null.
+  await until('the retry to be due', () => client.control.reschedule(id, { countdown: 0 }).catch(() => null));
   await old.warning();
   await deploy(2, retry);
   expect([await resultOf(id), payments]).toEqual([2, [id]]);

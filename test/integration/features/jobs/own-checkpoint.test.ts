@@ -373,8 +373,15 @@ describe('other arguments', () => {
   });
 
   test('need no option in a suspension, which repeats the call', async () => {
-    const sleep = (task: TaskContext) => task.sleep('nap', 1.5);
-    expect(await play([[step, change, sleep], [table]])).toEqual({ name: 'a' });
+    // A sleep would end in its run if this process stalled, so a value ends the wait once the job is suspended.
+    const waiter = Promise.withResolvers<string>();
+    const wait = (task: TaskContext) => (waiter.resolve(task.request.id), task.waitFor('go'));
+    const wake = async (id: string) => {
+      await until('the suspension', async () => (await shop.jobs.getJob(id)).waiting);
+      await shop.jobs.sendToJob(id, 'go');
+    };
+    const [result] = await Promise.all([play([[step, change, wait], [table]]), waiter.promise.then(wake)]);
+    expect(result).toEqual({ name: 'a' });
   });
 
   test.each<[string, Action[][]]>([

@@ -104,12 +104,15 @@ describe.each(['solo', 'prefork'])('a failed job in pool %s', (pool) => {
     const job = app.signature('import', { args: ['open', 2], taskId: 'open' });
     const other = note('open', 'other').set({ queue: 'later', taskId: 'open-other' });
     const body = await chord([job, other], app.signature('echo')).applyAsync();
-    const untilFailed = (id: string) =>
-      until('the failure', async () => (await manager.getJob(id)).status === 'failed');
+    const untilFailed = async (id: string): Promise<void> => {
+      await until('the failure', async () => (await manager.getJob(id)).status === 'failed');
+      // A resume reopens only a chord that has counted the failure, which happens between the job's end and its ack.
+      await until('the ack', async () => (await port.command('EXISTS', 'unacked')) === 0);
+    };
     await until('the first run', async () => (await stateOf('open')) === 'FAILURE');
     await untilFailed('open');
     await untilFailed(await manager.resumeJob('open'));
-    await app.control.cancelConsumer('celery', { reply: true, limit: 1 });
+    await app.control.cancelConsumer('celery', { reply: true, limit: 1, timeout: 60 });
     const { stderr } = await command('resume', 'open');
     await port.command('LMOVE', 'later', 'celery', 'LEFT', 'RIGHT');
     await app.control.addConsumer('celery');

@@ -190,7 +190,8 @@ describe('a revoke with terminate', () => {
     await markPaused(second);
     await revoke('first', { terminate: true });
     await expectCancelled(second, 'first');
-    expect(await joined.state()).toBe('FAILURE');
+    // One worker may end the job while the other is still failing the chord.
+    await until('the chord to fail', async () => (await joined.state()) === 'FAILURE');
   });
 
   test('cancels a suspended successor with its child, and a queued one', async () => {
@@ -208,11 +209,13 @@ describe('a revoke with terminate', () => {
   });
 
   test('does not bring back a successor that was forgotten', async () => {
-    const { app, manager, pause, revoke } = await twoWorkers();
+    const { app, manager, port, pause, revoke } = await twoWorkers();
     const first = await pause(await manager.createJob('job'));
     const second = await manager.resumeJob(first);
     await manager.sendToJob(first, 'go', 'end');
     await app.asyncResult(second).get({ timeout: 60 });
+    // A successor ends after its result, and `forgetJob` waits only two seconds for that.
+    await until('its end', () => port.command('HEXISTS', STANDARD_KEYS.record(second), 'ended'));
     await manager.forgetJob(second);
     await revoke(first, { terminate: true });
     // The workers handle commands in order, so this reply follows any revoke that they have passed on.
