@@ -10,6 +10,7 @@ import { suspendMessage } from '../../../src/protocol/waits.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testChannel, testPort } from '../../support/channel.ts';
 import { useRedis } from '../../support/fixture.ts';
+import { Proxy } from '../../support/proxy.ts';
 import { until } from '../../support/until.ts';
 
 const main = join(import.meta.dirname, '..', '..', '..', 'dist', 'cli', 'main.js');
@@ -34,6 +35,22 @@ function recover(...args: string[]): Promise<{ code: ExecException['code']; stdo
 
 const message = (tag: string): string => envelope({}, { delivery_tag: tag });
 
+/** Starts a worker's channel. `die` ends it, and lets its lease run out. */
+async function startDying(queue: string) {
+  const proxy = await Proxy.start(url);
+  const { channel, deliveries } = testChannel(proxy.url, {
+    queues: [{ name: queue, exchange: queue, exchangeType: 'direct', routingKey: queue }],
+  });
+  await channel.start();
+  const die = async (): Promise<void> => {
+    channel.destroy();
+    // The lease thread outlives that call, and could still renew the lease.
+    proxy.refuse(true);
+    for (const key of [keys.members, keys.consumers(queue)]) await redis.command('ZADD', key, 1, channel.instance);
+  };
+  return { deliveries, die };
+}
+
 test('recover requeues every message that dead workers had taken, and skips live workers', async () => {
   // Long intervals keep the live worker from recovering the messages itself, and from being declared dead.
   const living = testChannel(url, {
@@ -44,18 +61,14 @@ test('recover requeues every message that dead workers had taken, and skips live
   await living.channel.start();
   await redis.command('LPUSH', 'q', message('alive'));
   await until('taken', () => living.deliveries.length === 1);
-  const dying = testChannel(url, { leaseSeconds: 1 });
-  await dying.channel.start();
+  const dying = await startDying('celery');
   await redis.command('LPUSH', 'celery', message('held'), message('parked'));
   await until('delivered', () => dying.deliveries.length === 2);
   await dying.deliveries.find(({ field }) => field === 'parked')?.park(Date.now() / 1000 + 3600);
-  const { instance } = dying.channel;
-  dying.channel.destroy();
+  await dying.die();
   // These messages arrived after their instance was recovered, so no member record refers to them.
   await redis.command('LPUSH', keys.inbox('buried', 'celery:x'), message('inbox'));
   await redis.command('LPUSH', keys.aside('buried'), `6:celery${message('aside')}`);
-  const lease = async (): Promise<number> => Number(await redis.command('ZSCORE', keys.members, instance));
-  await until('run out', async () => (await lease()) <= Math.floor(Date.now() / 1000));
 
   const { code, stdout, stderr } = await recover();
   expect([code, stdout, stderr]).toEqual([0, '4 messages requeued.\n', expect.stringContaining('Recovered')]);
@@ -88,14 +101,10 @@ test('recover requeues tasks that wait for a limit unchanged and in order', asyn
 
 test('recover requeues an interrupted task ahead of the tasks that waited for its limit', async () => {
   const queue = 'imports';
-  const dying = testChannel(url, {
-    queues: [{ name: queue, exchange: queue, exchangeType: 'direct', routingKey: queue }],
-  });
-  await dying.channel.start();
+  const dying = await startDying(queue);
   await redis.command('LPUSH', queue, message('interrupted'));
   await until('delivered', () => dying.deliveries.length === 1);
-  dying.channel.destroy();
-  for (const key of [keys.members, keys.consumers(queue)]) await redis.command('ZADD', key, 1, dying.channel.instance);
+  await dying.die();
   await redis.command('HSET', keys.unacked, 'waited', `[${message('waited')}, "", "${queue}"]`);
   for (const key of [keys.unackedIndex, keys.waiting(queue)]) await redis.command('ZADD', key, 9e9, 'waited');
 

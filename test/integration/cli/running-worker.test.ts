@@ -5,6 +5,7 @@ import type { ReadStream, WriteStream } from 'node:tty';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { JOIN } from '../../../src/broker/leases/scripts.ts';
 import { EventView } from '../../../src/cli/events/event-view.ts';
+import { CoreControl } from '../../../src/client/control/control.ts';
 import { Celeriac } from '../../../src/index.ts';
 import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -19,7 +20,9 @@ let app: Celeriac;
 
 beforeAll(async () => {
   url = server.freshDb();
-  app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, workerSendTaskEvents: true }));
+  // A round of recovery would remove the members that a test sets up.
+  const settings = { workerSendTaskEvents: true, celeriacRecoveryInterval: 600 };
+  app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, ...settings }));
   app.configure({ logger: keepingLogger() });
   app.task('mails.send', () => 'sent');
   await testWorker(app).start();
@@ -52,6 +55,11 @@ test("recover --orphans removes a dead worker's mailbox, and keeps those of work
   await app.broker.command('ZINCRBY', keys.members, -1000, 'back@h');
   await join('back@h');
   await app.broker.command('ZINCRBY', keys.members, -1000, 'silent@h');
+  // The command allows two seconds for the worker's reply, which a busy machine can exceed.
+  const ping = jest.spyOn(CoreControl.prototype, 'ping').mockImplementation(function (this: CoreControl) {
+    return this.broadcast('ping', {}, { reply: true, limit: 1, timeout: 60 });
+  });
+  onCleanup(() => ping.mockRestore());
 
   expect((await runCommand(url, 'recover', '--orphans', '--wait', '0.01')).stdout).toBe(
     'dead@h.celery.pidbox: mailbox of a worker that does not reply\n1 orphan removed.\n',

@@ -107,9 +107,12 @@ describe('a remote control request', () => {
   test('extends its timeout by the network latency', async () => {
     const line = await SlowLine.start(url, { delayMs: 300 });
     const far = autoClose(new Celeriac('far', { brokerUrl: line.url }));
-    // The simulated worker has the same latency as the client.
-    onAsked = (asked) => void setTimeout(() => void answer(asked, { a: pong }), 600);
-    expect(await far.control.inspect({ timeout: 0.05 }).ping()).toEqual({ a: pong });
+    const set = jest.spyOn(globalThis, 'setTimeout');
+    onCleanup(() => set.mockRestore());
+    onAsked = (asked) => void answer(asked, { a: pong });
+    expect(await far.control.inspect({ limit: 1, timeout: 600 }).ping()).toEqual({ a: pong });
+    // A round trip of 600 ms for the client, and one for a worker that is as far away. A timer may fire a little early.
+    expect(Math.max(...set.mock.calls.map(([, ms = 0]) => ms))).toBeGreaterThan(600_000 + 1150);
   });
 
   test("gets replies after the network has silently dropped the client's idle connections", async () => {
@@ -118,7 +121,8 @@ describe('a remote control request', () => {
     onAsked = (asked) => void answer(asked, { a: pong });
     expect(await far.control.ping({ limit: 1, timeout: 600 })).toEqual([{ a: pong }]);
     line.forgetAll();
-    expect(await far.control.ping({ limit: 1, timeout: 1 })).toEqual([{ a: pong }]);
+    // Shorter than the five seconds that it takes to notice a dropped connection.
+    expect(await far.control.ping({ limit: 1, timeout: 3 })).toEqual([{ a: pong }]);
   });
 
   test('gets only its own replies while other requests run concurrently', async () => {

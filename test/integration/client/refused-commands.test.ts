@@ -1,5 +1,5 @@
 /** What an app does in the background continues if Redis refuses one of its commands. */
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { Celeriac, chain } from '../../../src/index.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
@@ -32,6 +32,11 @@ test('a worker whose check for an unserved queue has failed repeats it for the n
   const { app, proxy, log } = await proxiedApp();
   const first = app.task('first', () => 1);
   autoClose(await startTestWorker(app));
+  // The check needs the worker's own reply, and allows only a second for it.
+  const broadcast = app.control.broadcast.bind(app.control);
+  jest
+    .spyOn(app.control, 'broadcast')
+    .mockImplementation((method, args, options) => broadcast(method, args, { ...options, limit: 1, timeout: 60 }));
   const send = (): Promise<unknown> => chain(first.s(), app.signature('resize', { queue: 'images' })).delay();
   let hasFailed = false;
   proxy.fail(([name, list]) => !hasFailed && (hasFailed = name === 'EXISTS' && list === 'images'));

@@ -11,6 +11,14 @@ import { testWorker } from '../../support/worker.ts';
 
 const server = useRedis();
 
+/** Holds each timeout back until its diagnosis has ended. On a busy machine, that can take longer than the error waits for it. */
+async function awaitDiagnoses(app: Celeriac): Promise<void> {
+  const backend = await app.backend();
+  const wait = backend.wait.bind(backend);
+  const diagnoses = jest.spyOn(app.canvas.results, 'whyPending').mock.results;
+  jest.spyOn(backend, 'wait').mockImplementation((...args) => wait(...args).finally(() => diagnoses.at(-1)?.value));
+}
+
 test("a timeout error names the task's queue only if no worker consumes it", async () => {
   const url = server.freshDb();
   const app = autoClose(
@@ -22,6 +30,7 @@ test("a timeout error names the task's queue only if no worker consumes it", asy
   );
   app.configure({ logger: keepingLogger() });
   app.task('slow', { bind: true }, (task) => new Promise((resolve) => task.signal.addEventListener('abort', resolve)));
+  await awaitDiagnoses(app);
   const alone = await app.sendTask('images.resize');
   await expect(alone.get({ timeout: 2 })).rejects.toThrow(
     /not ready after 2 s: it waits in queue images, which no responding worker consumes$/,

@@ -14,7 +14,7 @@ import {
 import type { AnySignature } from '../../../../src/canvas/signature.ts';
 import type { PlaceSettings } from '../../../../src/broker/places/place.ts';
 import { Uniques } from '../../../../src/features/admission/unique/uniques.ts';
-import { startTestWorker } from '../../../../src/testing/index.ts';
+import { startTestWorker, type TestWorker } from '../../../../src/testing/index.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { until } from '../../../support/until.ts';
@@ -27,6 +27,7 @@ const keys = new BrokerKeys();
 const server = useRedis();
 let app: Celeriac;
 let manager: JobManager;
+let worker: TestWorker;
 let runs: string[] = [];
 const gates = new Map<string, PromiseWithResolvers<undefined>>();
 /** The action that a run performs after its gate opens, keyed by its note. Each action is used once. */
@@ -59,7 +60,7 @@ beforeAll(async () => {
   app.task('after.ordered', { ...options, limits, unique: { by: 'key', onDuplicate: 'after' } }, work);
   app.task('plain', options, work);
   app.task('echo', (value: unknown) => value);
-  autoClose(await startTestWorker(app, { concurrency: 10 }));
+  worker = autoClose(await startTestWorker(app, { concurrency: 10 }));
   key = 'first';
 });
 afterEach(async () => {
@@ -68,6 +69,8 @@ afterEach(async () => {
     const left = (await app.broker.command('KEYS', `${keys.own}*-unique:*`)) as string[];
     return left.length === 0 && (await app.broker.command('EXISTS', admissionKeys.uniques(keys), keys.unacked)) === 0;
   });
+  // A task without a key may still be queued, or acknowledged and about to start.
+  await worker.idle();
   gates.clear();
   actions.clear();
   [runs, key] = [[], `${key}+`];
@@ -639,12 +642,12 @@ test.each(MODES)(
     await started('stopping');
     expect(await manager.resumeJob(id)).toBe(id);
     // The job's message goes back to its queue, where it is overtaken by a newer call.
-    await app.control.cancelConsumer('celery', { reply: true, limit: 1 });
+    await app.control.cancelConsumer('celery', { reply: true, limit: 1, timeout: 60 });
     open('stopping');
     await until('the job to be requeued', async () => (await app.broker.command('LLEN', 'celery')) === 1);
     const other = await send(name, 'other');
     await app.broker.command('LMOVE', 'celery', 'celery', 'LEFT', 'RIGHT');
-    await app.control.addConsumer('celery', { reply: true, limit: 1 });
+    await app.control.addConsumer('celery', { reply: true, limit: 1, timeout: 60 });
     await started('other');
     await parked(1);
     open('other');

@@ -4,7 +4,7 @@ import { BrokerKeys } from '../../../../src/broker/base/keys.ts';
 import { Celeriac, chain, chord, group, JobManager, type AsyncResult } from '../../../../src/index.ts';
 import { changeCrashes, addCrash } from '../../../../src/protocol/crashes.ts';
 import type { RedisPort } from '../../../../src/redis/base/port.ts';
-import { startTestWorker } from '../../../../src/testing/index.ts';
+import { startTestWorker, type TestWorker } from '../../../../src/testing/index.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, useRedis } from '../../../support/fixture.ts';
 import { makeDue } from '../../../support/time-passes.ts';
@@ -19,6 +19,7 @@ let app: Celeriac;
 /** Does not know the tasks' options, like a Python program. */
 let stranger: Celeriac;
 let manager: JobManager;
+let worker: TestWorker;
 let runs: string[] = [];
 /** A run whose note begins with "slow" ends when this resolves. */
 let gate = Promise.withResolvers<undefined>();
@@ -60,7 +61,7 @@ beforeAll(async () => {
     );
   app.task('follows', (_result: string, note: string) => work(note));
   app.task('all', (notes: string[]) => notes);
-  autoClose(await startTestWorker(app, { concurrency: 10 }));
+  worker = autoClose(await startTestWorker(app, { concurrency: 10 }));
 });
 afterEach(async () => {
   gate.resolve(undefined);
@@ -68,6 +69,8 @@ afterEach(async () => {
     const left = (await redis.command('KEYS', `${keys.own}*-unique:*`)) as string[];
     return left.length === 0 && (await redis.command('EXISTS', admissionKeys.uniques(keys), keys.unacked)) === 0;
   });
+  // A task without a key may still be queued, or acknowledged and about to start.
+  await worker.idle();
   [runs, gate] = [[], Promise.withResolvers()];
 });
 

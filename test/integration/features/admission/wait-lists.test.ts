@@ -174,10 +174,13 @@ describe('only tasks that run count against a limit', () => {
 
   test('an expired message stops waiting without using a slot of the limit', async () => {
     const lines = await open(hourly);
-    const expiresAtMs = Date.now() + 1500;
-    await stand(lines, redis, 'expires', { limitKeys: ['api'], expiresAtMs });
+    await stand(lines, redis, 'expires', { limitKeys: ['api'], expiresAtMs: Date.now() + 3_600_000 });
     await stand(lines, redis, 'lives', 'api');
-    await until('it to expire', () => Date.now() > expiresAtMs);
+    const passHour = `
+      local item = cmsgpack.unpack(redis.call('LINDEX', KEYS[1], 0))
+      item.expires = item.expires - 3601
+      redis.call('LSET', KEYS[1], 0, cmsgpack.pack(item))`;
+    await redis.command('EVAL', passHour, 1, keys.waitList('celery', 'api'));
     const started = await take(lines);
     expect(started.map(({ field, permit }) => [field, permit !== null])).toEqual([
       ['expires', false],
