@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { join } from 'node:path';
+import { Places } from '../../../src/broker/places/places.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { Celeriac, defineResource, JobManager, TaskError, type TaskContext } from '../../../src/index.ts';
 import { startTestWorker, type TestWorker, type TestWorkerOptions } from '../../../src/testing/index.ts';
@@ -85,6 +86,30 @@ describe('a worker in the test process', () => {
     await step.delay(0);
     await again.idle();
     expect(done.length).toBe(61);
+  });
+
+  test("idle() waits for the child of a task that finishes while Redis' count of the messages is on its way", async () => {
+    const app = newApp();
+    let hasChildRun = false;
+    const gate = Promise.withResolvers<undefined>();
+    const child = app.task('child', () => void (hasChildRun = true));
+    const parent = app.task('parent', async () => {
+      await gate.promise;
+      await child.applyAsync({ countdown: 0.3 });
+    });
+    const { idle, worker } = await start(app);
+    await parent.delay();
+    await until('the parent to start', () => worker.state.active.size === 1);
+    const delayed = jest.spyOn(Places.prototype, 'countAll');
+    onCleanup(() => delayed.mockRestore());
+    delayed.mockImplementationOnce(async function (this: Places, queues) {
+      const counts = await this.countAll(queues);
+      gate.resolve(undefined);
+      await until('the parent to finish', () => worker.state.active.size === 0);
+      return counts;
+    });
+    await idle({ scheduled: true });
+    expect(hasChildRun).toBe(true);
   });
 
   test('idle() waits for a job whose value or child has come, but not for its later sleep', async () => {
