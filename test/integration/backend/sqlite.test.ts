@@ -1,5 +1,5 @@
 /** The backends `django-db` and `db+...` on SQLite, without Python. test/interop/backend compares them with Celery. */
-import { beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { build } from 'esbuild';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -143,7 +143,7 @@ describe('db+sqlite', () => {
       file,
       `import { Celeriac } from '${new URL('../../../dist/index.js', import.meta.url).href}';
       const app = new Celeriac('shop', { brokerUrl: '${server.freshDb()}', resultBackend: 'db+sqlite:///${path}' });
-      const read = (id) => app.asyncResult(id).get({ timeout: 10 }).catch(String);
+      const read = (id) => app.asyncResult(id).get({ timeout: 60 }).catch(String);
       console.log(await read('a'), await read('b'));
       await app.close();`,
     );
@@ -235,12 +235,18 @@ describe("SQLite's own process", () => {
   test('is replaced if it does not reply, which releases its lock', async () => {
     const { file, path } = open('CREATE TABLE orders (n)', sqlalchemy);
     const others = hostsOf();
-    const host = new SqliteHost(3000);
+    const host = new SqliteHost(60_000);
     const frozen = host.open(path);
     frozen.exec('BEGIN EXCLUSIVE; INSERT INTO orders VALUES (1)');
     const [pid] = hostsOf().filter((each) => !others.includes(each)) as [number];
     process.kill(pid, 'SIGSTOP');
-    expect(() => frozen.exec('COMMIT')).toThrow('no reply within 3 s');
+    // Only this wait is shortened, because the first one includes the start of the process.
+    const wait = Atomics.wait.bind(Atomics) as (...args: unknown[]) => ReturnType<typeof Atomics.wait>;
+    const shortened = jest.spyOn(Atomics, 'wait');
+    onCleanup(() => shortened.mockRestore());
+    shortened.mockImplementation((flag, index, value, ms = Infinity) => wait(flag, index, value, ms / 600));
+    expect(() => frozen.exec('COMMIT')).toThrow('no reply within 60 s');
+    shortened.mockRestore();
     expect(frozen.isOpen()).toBe(false);
     await until('it has ended', () => hasEnded(pid));
     file.exec('INSERT INTO orders VALUES (2)');

@@ -42,11 +42,12 @@ beforeEach(() => {
 });
 
 test('a healthy beat replies to ping, but not to inspect active', async () => {
-  const heard = until('an answer', async () => (await ping(1)) !== null);
   const looking = setInterval(() => look?.resolve(0), 20);
   onCleanup(() => clearInterval(looking));
-  await heard;
-  expect(await ping(5)).toEqual({ 'celerybeat@h': { ok: 'pong' } });
+  // After a stall, the last tick is too old for a reply.
+  let reply: unknown;
+  await until('a reply', async () => (reply = await ping(1)) !== null);
+  expect(reply).toEqual({ 'celerybeat@h': { ok: 'pong' } });
   expect(await asker.control.inspect({ timeout: 0.2 }).active()).toBeNull();
 });
 

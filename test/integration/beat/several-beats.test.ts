@@ -178,11 +178,20 @@ describe('a nightly entry that has missed a run, in a beat without a file,', () 
   /** Runs a beat that reports its state, as the command does. Returns a function that stops it. */
   async function deploy(settings: Settings): Promise<() => Promise<void>> {
     const beat = await start(settings);
-    const stopReporting = startReporting(autoClose(new Celeriac('shop', { brokerUrl })), () => beat.status());
+    const app = autoClose(new Celeriac('shop', { brokerUrl }));
+    const stopReporting = startReporting(app, () => beat.status());
     onCleanup(stopReporting);
+    const reported = (isRunning: boolean): Promise<void> =>
+      until('its report', async () => {
+        const [report] = await readReports(app);
+        return report?.reportedAt === now && report.isRunning === isRunning;
+      });
+    // A stop waits only briefly, for its connection and for its reply.
+    await reported(true);
     return async () => {
       await tick(beat);
       await Promise.all([beat.close(), stopReporting()]);
+      await reported(false);
     };
   }
 
@@ -242,8 +251,6 @@ describe('a nightly entry that has missed a run, in a beat without a file,', () 
   /** Starts a beat that keeps running, and lets time pass. */
   async function leaveRunning(hours: number, settings: Settings): Promise<void> {
     await deploy(settings);
-    const app = autoClose(new Celeriac('shop', { brokerUrl }));
-    await until('its report', async () => (await readReports(app))[0]?.isRunning);
     now += hours * HOUR;
   }
 

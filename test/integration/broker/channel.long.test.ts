@@ -568,13 +568,16 @@ describe('an outage', () => {
   });
 
   test('a worker registers again after FLUSHDB, restores its bindings and keeps consuming', async () => {
+    let hasRejoined = false;
     const { channel, deliveries, log } = open({
       leaseSeconds: 1,
+      onRejoined: () => (hasRejoined = true),
       bindings: [['_kombu.binding.celery.pidbox', 'mine']],
     });
     await channel.start();
     await redis.command('FLUSHDB');
-    await until('noticed', () => log.some((line) => line.includes('rejoining')));
+    await until('the new registration', () => hasRejoined);
+    expect(log).toContainEqual(expect.stringContaining('rejoining'));
     await redis.command('LPUSH', 'celery', envelope());
     await until('delivered', () => deliveries.length === 1);
     expect(await deliveries[0]?.ack()).toBe(true);

@@ -53,11 +53,14 @@ test("a worker's cached script replies have no TTL, and are deleted a day after 
   expect(fields).toContain('answer:0');
   expect(fields.filter((field) => field !== 'answer:1')).toHaveLength(2);
   expect(await ttl(answers)).toBe(-1);
-  const [now] = (await redis.command('TIME')) as [string];
+  // In this order, because a renewal in between moves the deletion.
   const goesAt = Number(await redis.command('ZSCORE', keys.expiry, answers));
+  const [now] = (await redis.command('TIME')) as [string];
   expect(goesAt - Number(now)).toBeGreaterThan(DAY);
   expect(goesAt - Number(now)).toBeLessThanOrEqual(DAY + 60);
 
+  // A live worker would register again, and schedule the deletion of another key.
+  channel.destroy();
   await bury(channel.instance);
   await deleteExpired(redis, keys);
   expect(await redis.command('EXISTS', answers)).toBe(1);

@@ -74,6 +74,8 @@ describe('a broadcast', () => {
     await publish(envelope());
     await until('both', () => deliveries.length === 2);
     expect(deliveries.map(({ queue }) => queue).sort()).toEqual(['celery', 'one']);
+    // A blocking pop delivers a message before it is held.
+    for (const delivery of deliveries) await delivery.whenHeld();
     expect(await redis.command('HLEN', 'unacked')).toBe(1);
   });
 

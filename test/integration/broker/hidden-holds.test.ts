@@ -88,8 +88,14 @@ test('recovery keeps the bytes and the queue of each malformed message, and requ
   const { channel } = await take(tagged('a'), ...malformed, tagged('no-headers', { headers: null }), tagged('b'));
   channel.destroy();
   await redis.command('ZADD', keys.members, 1, channel.instance);
-  const { deliveries } = await start({ leaseSeconds: 2 });
+  const next = testChannel(proxy.url);
+  const { deliveries } = next;
+  // A blocking pop replies on a separate connection, and could deliver the first message out of order.
+  next.demand = { free: 0, room: 0, ahead: 0 };
+  await next.channel.start();
   await until('recovered', async () => (await redis.command('EXISTS', keys.member(channel.instance))) === 0);
+  next.demand = { free: 10, room: 0, ahead: 0 };
+  next.channel.demandChanged();
   await until('delivered', () => deliveries.length === 3);
   expect(deliveries.map(({ field }) => field)).toEqual(['a', 'no-headers', 'b']);
   expect((await deadLetters()).toReversed()).toMatchObject(malformed.map((message) => ({ queue: 'celery', message })));

@@ -77,7 +77,7 @@ const started = (note: string): Promise<void> => until(`${note} to start`, () =>
 const takenKeys = (): Promise<string[]> => redis.command('HKEYS', admissionKeys.uniques(keys)) as Promise<string[]>;
 const holdsNothing = async (): Promise<boolean> => (await redis.command('HLEN', keys.unacked)) === 0;
 
-async function loseTheEndOf(task: string, network?: Proxy): Promise<AsyncResult> {
+async function loseTheEndOf(task: string, network?: Pick<Proxy, 'refuse'>): Promise<AsyncResult> {
   const first = await send(task, 'slow');
   await started('slow');
   const lose = await snapshot(redis);
@@ -109,8 +109,10 @@ test.each(['skip', 'join', 'after', 'limited', 'ordered'])(
 
 test('the record of a run that calls may join is deleted although Redis has lost the end of that run', async () => {
   await start();
-  await loseTheEndOf('join until started', proxy);
+  // The worker stays disconnected until the record has been seen.
+  await loseTheEndOf('join until started', { refuse: () => proxy.refuse(true) });
   expect(await takenKeys()).toHaveLength(1);
+  proxy.refuse(false);
   await until('the record to be gone', async () => (await takenKeys()).length === 0);
 });
 

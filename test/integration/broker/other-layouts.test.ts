@@ -1,5 +1,5 @@
 /** Two apps share a broker, but name its keys differently. Each recovers its own dead workers. */
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import type { ChannelOptions } from '../../../src/broker/channel-options.ts';
 import { envelope, testChannel, testPort } from '../../support/channel.ts';
@@ -16,6 +16,8 @@ const OTHER_LISTS = { keys: new BrokerKeys({ separator: ':' }) };
 async function deadWorker(url: string, queue: string, options: Partial<ChannelOptions>): Promise<string> {
   const redis = testPort(url);
   const { channel, deliveries } = testChannel(url, { ...options, queues: queuesOf(queue), withoutMaintenance: true });
+  // The lease thread could renew the lease once more after `destroy()`.
+  jest.spyOn(channel.membership, 'renewInThread').mockReturnValue();
   const message = envelope({}, { priority: 3, delivery_info: { exchange: '', routing_key: queue } });
   await redis.command('LPUSH', (options.keys ?? new BrokerKeys()).list(queue, 3), message);
   await channel.start();

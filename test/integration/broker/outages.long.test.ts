@@ -175,8 +175,7 @@ describe('when Redis refuses connections', () => {
   ])('a starting worker exits with code 1 under the settings %j', async (settings, said) => {
     const url = `redis://127.0.0.1:${await freePort()}/0`;
     const refused = await worker({ broker: url }, { settings, awaitReady: false });
-    await until('its end', () => refused.child.exitCode !== null);
-    expect(refused.child.exitCode).toBe(1);
+    expect(await refused.ended).toBe(1);
     expect(refused.output()).toMatch(said);
     expect(refused.output()).toMatch(/^Error: cannot connect to redis:\/\/127\.0\.0\.1:\d+\/0: nothing listens there/m);
     expect(refused.output()).not.toMatch(/^ +at /m);
@@ -197,8 +196,7 @@ describe('when Redis refuses connections', () => {
       const own = await server();
       const losing = await worker({ broker: `${own.url}/0` }, { settings });
       await own.kill();
-      await until('its end', () => losing.child.exitCode !== null);
-      expect(losing.child.exitCode).toBe(1);
+      expect(await losing.ended).toBe(1);
       expect(losing.output()).toMatch(said);
     }),
   );
@@ -449,8 +447,7 @@ describe('when Redis denies access', () => {
     const own = await server();
     await testPort(own.url).command('ACL', 'SETUSER', 'limited', 'on', '>pw', ...kombuOnly);
     const refused = await worker({ broker: `redis://limited:pw@127.0.0.1:${own.port}/0` }, { awaitReady: false });
-    await until('its end', () => refused.child.exitCode !== null);
-    expect(refused.child.exitCode).toBe(1);
+    expect(await refused.ended).toBe(1);
     expect(refused.output()).toMatch(/^Error: .*NOPERM.*celeriac:\*.*ACL SETUSER/m);
     expect(refused.output()).not.toMatch(/^ +at /m);
   });
@@ -464,7 +461,7 @@ describe('when Redis denies access', () => {
       await redis.command('ACL', 'SETUSER', 'limited', 'on', '>pw', '~*', '&*', '+@all', `-${command}`);
       const ids = await sendMarks(client(`${own.url}/0`), command, 3, 0);
       const refused = await worker({ broker: `redis://limited:pw@127.0.0.1:${own.port}/0` }, { awaitReady: false });
-      await until('its end', () => refused.child.exitCode !== null);
+      await refused.ended;
       expect(refused.output()).toMatch(/^Error: .*ACL SETUSER/m);
       expect(await redis.command('LLEN', 'celery')).toBe(ids.length);
     },

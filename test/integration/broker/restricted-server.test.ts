@@ -1,5 +1,5 @@
 /** Simulates servers that let scripts use only the keys in KEYS, or that lack commands. */
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { brokerSettings } from '../../../src/broker/base/settings.ts';
 import { deleteExpired, JOIN, LEAVE, RESTORE_LISTED } from '../../../src/broker/leases/scripts.ts';
 import { requeueAbandoned } from '../../../src/broker/places/abandoned.ts';
@@ -42,6 +42,8 @@ test('recovery, the sweep, expiry and leaving work with declared keys only', asy
   const settings = brokerSettings(autoClose(new Celeriac('shop', { brokerUrl: url })).config, 'write');
   const { keys } = settings;
   const { channel, deliveries } = testChannel(url);
+  // The lease thread could renew the lease once more after `destroy()`.
+  jest.spyOn(channel.membership, 'renewInThread').mockReturnValue();
   await channel.start();
   await redis.command('LPUSH', 'celery', ...['held', 'parked'].map((tag) => envelope({}, { delivery_tag: tag })));
   await until('both are taken', () => deliveries.length === 2);

@@ -21,9 +21,10 @@ test('a worker that reconnects after its lease expired cannot ack a message that
     recoveryIntervalSeconds: 600,
     onTakenOver: (isLost) => void lost.push(...rig.deliveries.filter(isLost)),
   });
+  // One fetch takes both. A blocking pop could deliver the first one last.
+  for (const tag of ['kept', 'put back']) await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: tag }));
   await rig.channel.start();
   onCleanup(() => stopChannel(rig.channel));
-  for (const tag of ['kept', 'put back']) await redis.command('LPUSH', 'celery', envelope({}, { delivery_tag: tag }));
   await until('both', () => rig.deliveries.length === 2);
   proxy.fail(calls(RENEW));
   await until('the lease to be over', () => !rig.channel.isConsuming);

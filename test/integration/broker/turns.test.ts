@@ -72,7 +72,7 @@ test('a busy worker prefetches a due ETA message without first draining the back
   const busy = open({ demand: () => ({ free: 0, room: 4, ahead: 0 }) });
   await busy.channel.start();
   await until('it to come', () => busy.deliveries.some(({ field }) => field === 'due-b0'));
-  expect(busy.deliveries.length).toBeLessThan(100);
+  expect(busy.deliveries.findIndex(({ field }) => field === 'due-b0')).toBeLessThan(99);
 });
 
 test('a busy worker with empty queues leaves a due ETA message to a worker with a free slot', async () => {
