@@ -153,6 +153,7 @@ test('a starting worker discards tasks that were revoked while they waited for a
   const worker = await start();
   const results = await Promise.all(Array.from({ length: 41 }, (_, i) => client.sendTask('limited', { args: [i] })));
   await until('40 to wait', async () => (await redis.command('ZCARD', 'celeriac:waiting:celery')) === 40);
+  await until('the first to run', () => ran.length === 1);
   await worker.stop('cold');
   // Keep the limit full, so that only the search for revoked tasks can remove them.
   await redis.command('SET', 'celeriac:running:limited', 1);

@@ -57,6 +57,7 @@ test("other workers' messages keep their order while a worker learns their names
   const last = await ours.delay();
   await testWorker(app, { concurrency: 10 }).start();
   await last.get({ timeout: 60 });
-  await until('all are back', async () => (await redis.command('LLEN', 'celery')) === before.length);
-  expect(await ids()).toEqual(before);
+  let after: string[] = [];
+  await until('all are back', async () => (after = await ids()).length === before.length);
+  expect(after).toEqual(before);
 });

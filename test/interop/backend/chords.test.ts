@@ -77,9 +77,17 @@ ifPython(`chords shared by Python and celeriac workers (seed ${seed})`, () => {
     }
     await port.pipeline(deliveries.map((raw) => ['LPUSH', random.pick(['py', 'js']), raw]));
 
-    await startWorker({ broker }, { args: ['-Q', 'js', '-c', '20', '-l', 'error'], awaitReady: false });
-    await startPythonWorker({ broker }, { args: ['-Q', 'py', '-P', 'threads', '-c', '8'] });
-    await until('all parts have run', async () => (await port.command('EXISTS', 'py', 'js', 'unacked')) === 0, 240_000);
+    const workers = [
+      await startWorker({ broker }, { args: ['-Q', 'js', '-c', '20', '-l', 'error'], awaitReady: false }),
+      await startPythonWorker({ broker }, { args: ['-Q', 'py', '-P', 'threads', '-c', '8'] }),
+    ];
+    const isDrained = async (): Promise<boolean> => (await port.command('EXISTS', 'py', 'js', 'unacked')) === 0;
+    await until('all parts are acknowledged', isDrained, 240_000);
+    await until('all chords have ended', async () => {
+      return Number(await port.command('LLEN', 'bodies')) + Number(await port.command('LLEN', 'errbacks')) >= CHORDS;
+    });
+    // A part is acknowledged before it runs, and a warm shutdown waits for it.
+    await Promise.all(workers.map((worker) => worker.stop()));
 
     const bodies = (await messagesIn('bodies')).map((message) => bodyOf(message)[0] as [string[]]);
     const whole = bodies.map(([results]) => {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { readEntries } from '../../../src/beat/entries.ts';
 import { Celeriac, crontab } from '../../../src/index.ts';
 import { toWireOptions } from '../../../src/tasks/options/send-options.ts';
-import { tempFolder, useRedis } from '../../support/fixture.ts';
+import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
 import { findPython, launch, startPythonWorker, startWorker, type RunningWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
@@ -88,14 +88,10 @@ test('beat answers `celery inspect ping` if remote control is enabled', async ()
     });
   const beat = await startBeat(['-l', 'info', '--enable-remote-control', '-n', 'beat1@here']);
   expect(beat.output()).toContain('    . remote control -> beat1@here\n');
-  // Retry, because a ping may arrive before beat has subscribed.
-  await until('an answer', () => {
-    try {
-      return /beat1@here: OK\s+pong/u.test(ping('beat1@here'));
-    } catch {
-      return false;
-    }
-  });
+  // A ping that arrives before beat has subscribed is lost, and Celery would wait a minute for its reply.
+  const { control } = autoClose(new Celeriac('client', { brokerUrl: url }));
+  await until('beat to subscribe', async () => (await control.ping({ destination: ['beat1@here'] })).length === 1);
+  expect(ping('beat1@here')).toMatch(/beat1@here: OK\s+pong/u);
   expect(await beat.stop()).toBe(0);
 });
 

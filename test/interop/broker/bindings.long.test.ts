@@ -88,6 +88,7 @@ test('a consumer recreates its deleted bindings, so that Python clients can reac
   const { deliveries, log } = await consume();
   await redis.command('DEL', TABLE, MAILBOX[0]);
   await until('both to be there again', async () => (await redis.command('EXISTS', TABLE, MAILBOX[0])) === 2);
+  await until('the warning', () => log.some((line) => line.includes('have been recreated')));
   expect(log.filter((line) => line.includes('have been recreated'))).toHaveLength(1);
   await python(
     { broker: url },

@@ -135,8 +135,9 @@ describe.each(['a Python worker', 'a Python and a celeriac worker'])(
           INTEROP_BACKEND: url,
           PYTHONPATH: join(import.meta.dirname, '..', '..', 'support', 'python'),
         },
-        /\]/,
+        null,
       );
+      expect(await python.ended).toBe(0);
       expect(JSON.parse(python.output())).toEqual([2, 3]);
       await result.delete();
       expect(await app.restoreGroup(result.id)).toBeNull();

@@ -35,6 +35,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
   let server: Server;
   let port: number;
   let python: RunningWorker;
+  let worker: RunningWorker;
   let operator: Operator;
   let page: Page;
   let redbeat: RedBeat;
@@ -74,7 +75,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await listen();
     onCleanup(stopListening);
     const fixture = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'console.mjs');
-    [python, operator] = await Promise.all([
+    [python, operator, worker] = await Promise.all([
       startPythonWorker(
         { broker },
         {
@@ -333,16 +334,18 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.open('tasks');
     await page.locator('datalist option[value="orders.charge"]').waitFor({ state: 'attached' });
     await operator.act('Send a task', /^Sent tasks\.add as task \w{8}…$/u, async (dialog) => {
+      // The dialog asks the workers once a minute, and waits only a second for their replies.
+      const hints = (text: string): Promise<void> => operator.polling(operator.sees(text, dialog));
       await dialog.getByLabel('Queue').fill('nowhere');
-      await operator.sees('No responding worker consumes the queue nowhere.', dialog);
+      await hints('No responding worker consumes the queue nowhere.');
       await dialog.getByLabel('Queue').fill('legacy');
       await dialog.getByLabel('Task name').fill('tasks.ad');
-      await operator.sees('No responding worker has a task of this name. Did you mean tasks.add?', dialog);
+      await hints('No responding worker has a task of this name. Did you mean tasks.add?');
       await dialog.getByLabel('Task name').fill('tasks.add');
       await dialog.getByLabel('Queue').fill('');
-      await operator.sees('No responding worker of the queue celery has this task. It runs in: ', dialog);
+      await hints('No responding worker of the queue celery has this task. It runs in: ');
       await dialog.getByLabel('Queue').fill('legacy');
-      await dialog.locator('.hint').waitFor({ state: 'hidden' });
+      await operator.polling(dialog.locator('.hint').waitFor({ state: 'hidden' }));
       await dialog.getByLabel('Positional').fill('[9007199254740993, 4]');
     });
     await operator.polling(operator.sees('9007199254740997'));
@@ -356,7 +359,12 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
   test('an admin pauses, resumes, cancels and restarts a job', async () => {
     await operator.open(`jobs/${ids.job}`);
     const named = (id: string): string => `The job catalog.import ${id.slice(0, 8)}`;
-    await operator.act('Pause', `${named(ids.job)} stops at its next pause point`);
+    await operator.sees('imports 3000 rows');
+    // The notice differs if the job reaches a pause point before the manager has answered.
+    await worker.kill('SIGSTOP');
+    await operator
+      .act('Pause', `${named(ids.job)} stops at its next pause point`)
+      .finally(() => worker.kill('SIGCONT'));
     await operator.act('Resume', `${named(ids.job)} resumes from its checkpoint`);
     const resumed = (await jobs.getJob(ids.job)).resumedAs ?? '';
     expect(page.url()).toContain(resumed);
@@ -478,7 +486,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     test("the notice of a sent value names its job, and is gone on another job's page", async () => {
       await jobs.createJob('refunds.approve', { jobId: 'refund-4', userId: 'bob' });
       await operator.open('jobs/refund-4');
-      await operator.choose('Send a value');
+      await operator.choose('Send a value: refunds.approve refund-4');
       await page.getByLabel('true', { exact: true }).check();
       await page.getByRole('dialog').locator('[type=submit]').click();
       await operator.sees('The job refunds.approve refund-4 has received the value for step "approval".');
@@ -635,6 +643,9 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     const part = app.signature('orders.charge', { args: [1044] }).set({ taskId: 'declined' });
     const body = await chord([part], app.signature('reports.join')).applyAsync();
     await expect(result(body.id)).rejects.toThrow('the card has expired');
+    // The part's failure rejects the result, and that of the body is stored later.
+    await until('the failure of the body', () => body.failed());
+    await until('the record of the part', async () => (await app.history.get('declined'))?.state === 'FAILURE');
     await operator.open(`tasks/${body.id}`);
     await operator.sees('The workflow has failed at orders.charge[declined]');
     expect(await page.locator('.canvas [aria-current=true] .status').textContent()).toBe('failure · did not run');
@@ -753,7 +764,7 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     await operator.open('queues');
     await operator.act('Pause: celery', 'Queue celery is paused.', yes);
     await operator.choose('Pause: legacy');
-    await operator.sees('consume the queue again after a restart: python@shop-2');
+    await operator.polling(operator.sees('consume the queue again after a restart: python@shop-2'));
     await page.keyboard.press('Escape');
     const sent = await app.sendTask('mails.send', { args: ['late@example.com'] });
     expect((await app.why(sent.id)).waitsFor).toEqual({ kind: 'queue-resume' });

@@ -59,6 +59,14 @@ inBrowser('in a browser (skipped where there is no Chromium on the PATH)', () =>
     await failed.get({ timeout: 60, propagate: false });
     await open('/');
     await page.getByRole('row', { name: new RegExp(`${watched.node} Online`, 'u') }).waitFor();
+    // The list is loaded only once, and the events may arrive after the results.
+    for (const { id } of [done, failed]) {
+      await until('Flower knows its end', async () => {
+        return /"state": "(?:SUCCESS|FAILURE)"/u.test(
+          await (await fetch(`${watched.base}/api/task/info/${id}`)).text(),
+        );
+      });
+    }
     await open('/tasks');
     await page.getByRole('row', { name: new RegExp(`tasks.add ${done.id} SUCCESS`, 'u') }).waitFor();
     await page.getByRole('row', { name: new RegExp(`tasks.fail ${failed.id} FAILURE`, 'u') }).waitFor();

@@ -242,10 +242,11 @@ describe("Flower's worker controls", () => {
   });
 
   test("Flower adds and cancels a consumer, and shows the queue's length", async () => {
-    expect(await button('queue/add-consumer', { queue: 'extra' })).toEqual({
-      status: 200,
-      text: expect.stringContaining('add consumer extra'),
-    });
+    // A repeated request gets another reply, unless the one with the late reply is undone first.
+    let added: Answer;
+    while (isLate((added = await postOnce(`/api/worker/queue/add-consumer/${node}`, { queue: 'extra' }))))
+      await button('queue/cancel-consumer', { queue: 'extra' });
+    expect(added).toEqual({ status: 200, text: expect.stringContaining('add consumer extra') });
     const names = async (): Promise<string[]> =>
       (((await details())['active_queues'] ?? []) as { name: string }[]).map(({ name }) => name);
     await until('it is consumed', async () => (await names()).includes('extra'));

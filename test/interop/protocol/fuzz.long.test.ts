@@ -107,9 +107,10 @@ test(`${MESSAGES} corrupted messages (CELERIAC_TEST_SEED=${SEED}) break neither 
     ).catch(async (error: unknown) => {
       throw new Error(`${String(error)}\n${await leftover()}\n${live.output().slice(-3000)}`);
     });
-    await account(batch, messages, before, restored);
+    // This comes first, because an acknowledged task may not have run yet, and a refused one may not be logged yet.
     const good = await client.sendTask('fuzz.good', { args: [batch] });
     expect(await good.get({ timeout: 60 })).toEqual([batch, null, 0]);
+    await account(batch, messages, before, restored);
   }
   expect(troubles(live.output())).toEqual([]);
   expect(await live.stop()).toBe(0);

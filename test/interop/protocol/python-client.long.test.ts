@@ -210,6 +210,7 @@ for i in range(6):
   );
   await until('the first runs', () => gate.hasBegun());
   const stopped = worker.stop();
+  await until('the shutdown', () => worker.output().includes('Warm shutdown'));
   await until('the rest is put back', async () => (await redis.command('LLEN', 'celery')) === 5);
   gate.open();
   expect(await stopped).toBe(0);

@@ -133,6 +133,7 @@ test('remote control shows a limit and changes it at runtime', async () => {
     Object.values((await client.control.inspect({ timeout: 30, limit: 1 }).request('limits')) ?? {})[0] as never;
   await send('limits.by_key', ['a'], 8, 60_000);
   await until('two run', () => lines().length === 2);
+  await until('six wait', async () => (await redis.command('ZCARD', keys.waiting('celery'))) === 6);
   expect((await limits())['limits.by_key']).toEqual({
     concurrency: 2,
     rate: null,

@@ -61,8 +61,8 @@ test("a stopped Python worker's tasks stay queued until it returns, and do not b
   const theirs = await send('py.only', 10);
   const queued = async (): Promise<string[]> => (await redis.command('LRANGE', 'celery', 0, -1)) as string[];
   // The celeriac worker briefly takes the first messages before it requeues them.
-  await until('they lie there', async () => (await queued()).length === 10);
-  const waiting = await queued();
+  let waiting: string[] = [];
+  await until('they lie there', async () => (waiting = await queued()).length === 10);
   const ours = await send('tasks.who', 5);
   expect(await hosts(ours)).toEqual(ours.map(() => 'node'));
   expect(await queued()).toEqual(waiting);

@@ -180,8 +180,9 @@ test('when workers are killed at random, duplicates never overlap, every caller 
     { broker: url },
     `
 sent = []
-for i in range(60):
-    sent.append(app.send_task('unique.join_late', args=[${JSON.stringify(log)}, 'abc'[i % 3], 150]))
+# The calls go on until the last kill, because duplicates that wait for a dead worker do not run.
+while len(sent) < 60 or not os.path.exists(${JSON.stringify(gate())}):
+    sent.append(app.send_task('unique.join_late', args=[${JSON.stringify(log)}, 'abc'[len(sent) % 3], 150]))
     time.sleep(0.04)
 print(json.dumps([each.get(timeout=60) for each in sent]))`,
   );
@@ -191,7 +192,9 @@ print(json.dumps([each.get(timeout=60) for each in sent]))`,
     await worker.kill();
     appendFileSync(log, `! ${worker.pid}\n`);
   }
-  expect(await told).toEqual(Array.from({ length: 60 }, (_, i) => 'abc'[i % 3]));
+  writeFileSync(gate(), '');
+  const results = (await told) as string[];
+  expect(results).toEqual(Array.from({ length: Math.max(results.length, 60) }, (_, i) => 'abc'[i % 3]));
   expect(mostAtOnce(linesOf(log))).toBe(1);
   await until('all keys are free', async () => (await redis.command('HLEN', admissionKeys.uniques(keys))) === 0);
 }, 300_000);

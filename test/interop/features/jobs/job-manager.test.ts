@@ -6,6 +6,7 @@ import { Celeriac, JobManager, type JobStatus } from '../../../../src/index.ts';
 import { testPort } from '../../../support/channel.ts';
 import { autoClose, keepForFile, tempFolder, useRedis } from '../../../support/fixture.ts';
 import { python, startPythonWorker, startWorker, type RunningWorker } from '../../../support/processes.ts';
+import { endLeases } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
 
 const dist = join(import.meta.dirname, '..', '..', '..', '..', 'dist', 'index.js');
@@ -18,7 +19,7 @@ const module = join(tempFolder(), 'app.mjs');
 const SOURCE = `
 import { Celeriac } from ${JSON.stringify(dist)};
 const url = process.env.INTEROP_BROKER;
-export const app = new Celeriac('jobs', { brokerUrl: url, resultBackend: process.env.INTEROP_BACKEND, celeriacLeaseSeconds: 3, celeriacRecoveryInterval: 0.5 });
+export const app = new Celeriac('jobs', { brokerUrl: url, resultBackend: process.env.INTEROP_BACKEND, celeriacLeaseSeconds: 600, celeriacRecoveryInterval: 0.5 });
 app.task('jobs.steps', { bind: true }, async (task, name, count, resume_from = null, slow_from = 0) => {
   const { redis } = await app.backend();
   const items = Array.from({ length: count }, (_, i) => i);
@@ -288,6 +289,7 @@ test('a job loses no step across a pause and repeated worker kills, and repeats 
   for (const at of [120, 310, 640]) {
     await until(`step ${at}`, async () => (await done('kill')).length >= at);
     await worker.kill();
+    await endLeases(app.broker);
     kills += 1;
     await until('the job to be no longer running', async () => (await manager.getJob(id)).status !== 'running');
     worker = await keepForFile(() => startWorker(urls, { app: module, args: ['-c', '4'] }));
