@@ -15,8 +15,8 @@ import { flag } from '../redis/scripting/reply.ts';
 import { defineScript } from '../redis/scripting/script.ts';
 import { digestOf } from '../tasks/arguments/key-text.ts';
 import { errorMessage } from '../util/values/error-message.ts';
+import { jsonOrNull } from '../util/values/json-text.ts';
 import { withSortedKeys } from '../util/values/sorted-keys.ts';
-import { tryOr } from '../util/values/try-or.ts';
 import type { Entry, EntryDefinition, EntryRuns } from './entry.ts';
 import { readReports, type BeatReport } from './reports.ts';
 import type { Run } from './run.ts';
@@ -90,11 +90,11 @@ export class SharedRuns {
     try {
       const [redis, key] = [this.#app.broker, this.#keyOf(entry)];
       for (;;) {
-        const text = ((await redis.command('GETEX', key, 'EX', KEEP_SECONDS)) as string | null) ?? '';
-        const copy = tryOr(() => readStoredEntry(JSON.parse(text)), undefined);
+        const text = (await redis.command('GETEX', key, 'EX', KEEP_SECONDS)) as string | null;
+        const copy = readStoredEntry(jsonOrNull(text));
         const changed = change(copy);
         if (changed === undefined) return copy;
-        if (await REPLACE.run(redis, key, text, JSON.stringify(changed))) return undefined;
+        if (await REPLACE.run(redis, key, text ?? '', JSON.stringify(changed))) return undefined;
       }
     } catch (error) {
       if (isOutage(error)) throw error;
