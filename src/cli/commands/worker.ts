@@ -43,7 +43,7 @@ export function workerCommand(): Command {
       'accepted, no effect: a task always goes to a free process',
       oneOf(['default', 'fair']),
     )
-    .option('--prefetch-multiplier <n>', 'messages to take for each slot; 0: no limit', wholeNumber(0))
+    .option('--prefetch-multiplier <n>', 'messages to take for each slot; 0: 10,000 in total', wholeNumber(0))
     .option('--disable-prefetch', 'take a message only when a slot is free')
     .option('--reload', 'for development: restart when a file that the app has loaded changes')
     .optionsGroup('Pool Options:')
