@@ -48,11 +48,15 @@ test.each(KINDS)('a debounced call of a %s is received once', async (_kind, opti
 
 test('a debounced call that takes over the turn of a waiting one is received once, with its own arguments', async () => {
   const { app, expectReceivedOnce } = await watchedApp();
-  let isBusy = true;
-  app.task('busy', () => until('the test frees the slot', () => !isBusy));
+  let isBusy = false;
+  app.task('busy', () => {
+    isBusy = true;
+    return until('the test frees the slot', () => !isBusy);
+  });
   app.task('index', (page: number) => page);
   await testWorker(app, { concurrency: 1 }).start();
   await app.sendTask('busy');
+  await until('the slot is taken', () => isBusy);
   const overdue = { ...debounce, maxWait: debounce.wait };
   const { id } = await app.sendTask('index', { args: [1], debounce: overdue });
   await until(

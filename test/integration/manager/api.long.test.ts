@@ -153,6 +153,7 @@ test('a paused job resumes from its checkpoint under a new id, and the old id ge
 test('a scheduled job that is paused does not start until it is resumed', async () => {
   const later = await create({ task_name: 'jobs.add', args: [1, 2], countdown: 3600 });
   expect((await ask('GET', `/jobs/${later}`)).body).toMatchObject({ status: 'scheduled' });
+  await until('it to be parked', () => port.command('EXISTS', 'celeriac:parked:celery'));
   expect((await ask('POST', `/jobs/${later}/pause`)).body).toMatchObject({ status: 'paused' });
   await makeDue(port);
   await until('it to be held', async () => (await port.command('HEXISTS', `celeriac:job:${later}`, 'held_at')) === 1);

@@ -17,8 +17,10 @@ async function start() {
   const app = autoClose(new Celeriac('shop', { brokerUrl: proxy.url, resultBackend: proxy.url, ...IMPATIENT }));
   app.configure({ logger: keepingLogger([]) });
   const jobs = autoClose(new JobManager(app));
-  const id = await jobs.createJob('expense');
   const redis = jobsRedis(await app.backend());
+  // The first connection would count against the one second too.
+  await redis.connect();
+  const id = await jobs.createJob('expense');
   const disconnect = (): Promise<void> => (proxy.refuse(true), until('the disconnect', () => !redis.isReady));
   const reconnect = (): Promise<void> => (proxy.refuse(false), redis.connect());
   return { proxy, app, jobs, id, disconnect, reconnect };

@@ -206,7 +206,7 @@ describe('the first id of a job', () => {
   }
 
   test('shows the latest job through a failure and a pause, also in lists and events', async () => {
-    const { manager, reaches, id, second } = await resumedFailure();
+    const { app, manager, reaches, id, second } = await resumedFailure();
     const seen: Job[] = [];
     const following = (async () => {
       for await (const job of manager.events(id)) seen.push(job);
@@ -220,6 +220,8 @@ describe('the first id of a job', () => {
     await shows(second, 'running', 2);
     await manager.pauseJob(id);
     await shows(second, 'paused', 2);
+    // Until the worker has shelved the job, a resume only withdraws the pause.
+    await until('the pause', async () => (await app.asyncResult(second).state()) === 'PAUSED');
     const third = await manager.resumeJob(id);
     await manager.sendToJob(id, 'go', 'done');
     await following;
@@ -236,11 +238,12 @@ describe('the first id of a job', () => {
   });
 
   test('ends its events at a cancel, and shows neither a restart nor a forgotten job', async () => {
-    const { manager, id, second } = await resumedFailure();
+    const { redis, manager, id, second } = await resumedFailure();
     const following = Array.fromAsync(manager.events(id));
     const cancelled = { jobId: second, status: 'cancelled' };
     expect((await manager.cancelJob(id)).latest).toEqual(cancelled);
     expect((await following).at(-1)?.latest).toEqual(cancelled);
+    await until('the worker to end the job', () => redis.command('HEXISTS', `celeriac:job:${second}`, 'ended'));
     await manager.restartJob(second);
     expect((await manager.getJob(id)).latest).toEqual(cancelled);
     await manager.forgetJob(second);

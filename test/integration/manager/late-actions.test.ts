@@ -2,6 +2,7 @@
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { Celeriac } from '../../../src/index.ts';
+import { REPLY_TIMEOUT } from '../../../src/operations/waiting/waiting-list.ts';
 import { startTestWorker } from '../../../src/testing/index.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
@@ -90,10 +91,24 @@ test('a revoke without terminate says that a running task goes on', async () => 
   const { id } = await api.app.sendTask('held');
   await until('the task to run', () => gates.has(id));
   const notice = '1 task is already running, and goes on unless you terminate it.';
-  for (const path of ['/history/revoke', '/waiting/revoke'])
-    expect((await api.ask(root, 'POST', path, { ids: [id] })).body['message']).toBe(`1 task revoked. ${notice}`);
-  expect((await runCommand(url, 'queues', 'revoke', id)).stdout).toBe(`1 task revoked. ${notice}\n`);
-  expect((await runCommand(url, 'control', 'revoke', id, '--timeout', '0.3')).stderr).toContain(notice);
+  // The notice needs the worker's reply within half a second, so only a slower request may lack it.
+  const inTime = async (revoke: () => Promise<unknown>): Promise<string> => {
+    let text = '';
+    await until('a reply in time', async () => {
+      const startedAt = performance.now();
+      text = String(await revoke());
+      return text.includes(notice) || performance.now() - startedAt < REPLY_TIMEOUT * 1000;
+    });
+    return text;
+  };
+  for (const path of ['/history/revoke', '/waiting/revoke']) {
+    const message = await inTime(async () => (await api.ask(root, 'POST', path, { ids: [id] })).body['message']);
+    expect(message).toBe(`1 task revoked. ${notice}`);
+  }
+  const stdout = await inTime(async () => (await runCommand(url, 'queues', 'revoke', id)).stdout);
+  expect(stdout).toBe(`1 task revoked. ${notice}\n`);
+  const stderr = await inTime(async () => (await runCommand(url, 'control', 'revoke', id, '--timeout', '0.3')).stderr);
+  expect(stderr).toContain(notice);
   gates.get(id)?.();
   await until('its result', async () => (await api.app.asyncResult(id).state()) === 'SUCCESS');
 });

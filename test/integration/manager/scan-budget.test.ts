@@ -4,6 +4,7 @@ import { PACES } from '../../../src/manager/command-budget.ts';
 import { keyOf, startJobApi, type JobApi } from '../../support/job-api.ts';
 import { testPort } from '../../support/channel.ts';
 import { startServer } from '../../support/redis.ts';
+import { until } from '../../support/until.ts';
 
 let api: JobApi;
 const get = (path: string) => api.ask(keyOf('root'), 'GET', path);
@@ -14,6 +15,7 @@ beforeAll(async () => {
   await testPort(url).command('EVAL', "for i = 1, 3000 do redis.call('SET', i, '') end", 0);
   api = await startJobApi(url);
   await get('/metrics');
+  await until('the first scans for jobs to end', () => api.app.broker.command('EXISTS', 'celeriac:jobs:has-tasks'));
 });
 
 async function commandsOf(paths: string[]): Promise<unknown> {

@@ -40,7 +40,11 @@ beforeAll(async () => {
     const countdown = end === 'paused' || end === 'scheduled' ? 3600 : null;
     const job = { task_name: 'leak', args: [end, SECRET, DATA], metadata: DATA, description: URL, countdown };
     jobs[end] = await api.create(keyOf('alice'), job);
-    if (end === 'paused') await api.manager.pauseJob(jobs[end]);
+    if (end === 'paused') {
+      // A worker that receives the job after its pause would overwrite the state that is planted below.
+      await until('it to be parked', () => api.app.broker.command('EXISTS', 'celeriac:parked:celery'));
+      await api.manager.pauseJob(jobs[end]);
+    }
     await until(end, async () => (await api.manager.getJob(jobs[end])).status === end);
   }
   const progress = JSON.stringify({ task_id: jobs.paused, status: 'PAUSED', result: DATA });

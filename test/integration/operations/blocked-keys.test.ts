@@ -29,6 +29,7 @@ test("a blocked key is found if no event names its queue, even in a queue that t
   for (const { id, queue, waiting } of calls) {
     const first = await app.sendTask('change', { args: [id], queue, taskId: id });
     await until('the retry', async () => (await first.state()) === 'RETRY');
+    await until('its message', async () => (await app.why(id)).place === 'scheduled');
     for (let sent = 0; sent < waiting; sent += 1) {
       const later = await app.sendTask('change', { args: [id], queue });
       await until('the wait list', async () => (await app.why(later.id)).place === 'limited');

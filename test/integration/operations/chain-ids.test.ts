@@ -202,12 +202,13 @@ test("a chord's body names the paused job inside a part, rather than a part that
 test('a chain whose failed job was resumed is not shown as failed once it has succeeded', async () => {
   const gate = closedGate();
   const { first, last, canvas } = chainOf('left.fails-job', [gate.path, '']);
-  await canvas.applyAsync();
+  const { parent: middle } = await canvas.applyAsync();
   await until('the failure to be inherited', async () => (await app.asyncResult(last).state()) === 'FAILURE');
   await reaches(first, 'failed');
   gate.open();
-  await jobs.resumeJob(first);
-  await app.asyncResult(last).get({ timeout: 30 });
+  // Each task sends the next one before it stores its own result.
+  await reaches(await jobs.resumeJob(first), 'completed');
+  for (const id of [middle?.id as string, last]) await app.asyncResult(id).get({ timeout: 30 });
   const { summary, tasks } = await app.history.workflow(first);
   expect(summary).toBe('All known tasks of this workflow have finished.');
   expect(tasks.find(({ id }) => id === first)).toMatchObject({ state: 'RESUMED', exception: null, isBlocking: false });

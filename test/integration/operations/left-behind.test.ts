@@ -130,7 +130,7 @@ test('why says that a paused job was restarted', async () => {
 test('why does not call a job scheduled that has its value, in a paused queue', async () => {
   await app.control.addConsumer('approvals', { reply: true, limit: 1, timeout: 10 });
   const id = await jobs.createJob('left.approval', { queue: 'approvals' });
-  await until('the job to wait', async () => (await jobs.getJob(id)).waiting != null);
+  await until('the job to be parked', () => app.broker.command('EXISTS', 'celeriac:parked:approvals'));
   await app.control.pauseQueue('approvals');
   await jobs.sendToJob(id, 'approval', true);
   expect(await app.why(id)).toMatchObject({
@@ -252,6 +252,7 @@ test('a purge cancels the jobs that have not begun, and fails the others so that
     await manager.pauseJob(id);
     await reaches(id, 'paused', manager);
   }
+  await until('their acknowledgments', async () => (await client.broker.command('HLEN', 'unacked')) === 1);
   await worker.kill('SIGQUIT');
   await worker.ended;
   const [successor, queued, held] = [await manager.resumeJob(paused), await create(), await create()];

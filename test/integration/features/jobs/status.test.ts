@@ -32,14 +32,17 @@ test.each([
   ['failed', true],
 ])('a job is %s if Redis has lost its outcome but has its end (acksLate: %s)', async (status, acksLate) => {
   const { app, jobs, proxy, redis, gate, ofWorker, start, ended } = await open();
+  let hasBegun = false;
   ofWorker.task('job', { job: true, acksLate }, async () => {
+    hasBegun = true;
     await gate.promise;
     await splitEnd(redis, 'id');
     if (status === 'failed') throw new Error('no');
   });
   await start();
   const result = await app.sendTask('job', { taskId: 'id' });
-  await until('the start', async () => (await result.state()) === 'STARTED');
+  // STARTED precedes an early acknowledgment, which Redis must not lose.
+  await until('the start', async () => hasBegun && (await result.state()) === 'STARTED');
   const lose = await snapshot(redis);
   const closing = proxy.hold('command', closesRecord);
   gate.resolve(undefined);
@@ -74,6 +77,7 @@ test('a new call under the id of a job that has ignored its result is running', 
   await start();
   await app.sendTask('job', { args: [true], taskId: 'id' });
   await ended('id', 'failed');
+  await until('the worker to release the job', async () => (await app.why('id')).place === 'ended');
   expect((await app.why('id')).advice).toContain('resume');
   await app.sendTask('job', { args: [false], taskId: 'id' });
   await again.promise;

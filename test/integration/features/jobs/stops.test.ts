@@ -20,11 +20,9 @@ const revoke = (id: string, options = {}) =>
   shop.app.control.revoke(id, { ...options, reply: true, limit: 1, timeout: 60 });
 const terminate = (id: string, signal = 'SIGTERM') => revoke(id, { terminate: true, signal });
 
-async function finalState(id: string): Promise<string> {
-  const result = shop.app.asyncResult(id);
-  await until(`task ${id} has ended`, async () => (await result.ready()) || (await result.state()) === 'PAUSED');
-  return result.state();
-}
+const stateOf = (id: string) => shop.app.asyncResult(id).state();
+/** Only for a task that follows the stopped one, whose own state is REVOKED before its run has ended. */
+const untilReady = (id: string) => until(`task ${id} has an outcome`, () => shop.app.asyncResult(id).ready());
 
 describe.each(['async', 'prefork'])('in pool %s', (pool) => {
   const HANDLERS = ['throws', 'catches', 'leaves', 'skips', 'swallows'];
@@ -65,9 +63,10 @@ describe.each(['async', 'prefork'])('in pool %s', (pool) => {
       for (const id of ids) await until(`job ${id} waits`, () => redis('SISMEMBER', 'waiting', id));
       await STOPS[stop](ids);
 
-      for (const { id } of chains) await finalState(id);
+      for (const id of ids) await until(`job ${id} has ended`, () => redis('HEXISTS', keys.record(id), 'ended'));
+      for (const { id } of chains) await untilReady(id);
       const ends = ids.map(async (id) => ({
-        state: await finalState(id),
+        state: await stateOf(id),
         hasNextRun: (await redis('SISMEMBER', 'published', id)) === 1,
         rows: ((await redis('LRANGE', `rows:${id}`, 0, -1)) as string[]).map(Number),
       }));
@@ -86,10 +85,15 @@ describe.each(['async', 'prefork'])('in pool %s', (pool) => {
 describe('a handler that returns', () => {
   beforeEach(() => void (shop = openShop(server.freshDb())));
 
+  /** Returns the state that the run has left. `taskPostrun` follows its last write. */
   async function run(handler: (task: TaskContext) => Promise<unknown>, options = {}): Promise<string> {
     const task = shop.app.task(randomUUID(), { bind: true, ...options }, handler);
+    const ended = new Set<string>();
+    onCleanup(signals.taskPostrun.connect(({ taskId }) => void ended.add(taskId)));
     await shop.start();
-    return finalState((await task.delay()).id);
+    const { id } = await task.delay();
+    await until('the run has ended', () => ended.has(id));
+    return stateOf(id);
   }
 
   test.each([
@@ -124,7 +128,8 @@ describe('a handler that returns', () => {
     const body = shop.app.task('body', (results: unknown[]) => results);
     await shop.start();
     const result = await chord([part.s()], body.s()).applyAsync();
-    expect(await finalState(result.id)).toBe('FAILURE');
+    await untilReady(result.id);
+    expect(await result.state()).toBe('FAILURE');
     await until('the signal is sent', () => reasons.length > 0);
     expect(reasons).toEqual(['terminated']);
   });

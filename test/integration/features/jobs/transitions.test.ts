@@ -47,6 +47,7 @@ function appAt(url: string): Celeriac {
       await Promise.race([gate, once(task.signal, 'abort')]);
     };
     await row('a');
+    trial.hasReachedFirst = true;
     await pass(trial.first.promise);
     await row('b');
     if (trial.stage === 'waiting') await task.waitFor('go');
@@ -90,6 +91,7 @@ class Trial {
   readonly cancelled: string[] = [];
   failures = 0;
   hasPaused = false;
+  hasReachedFirst = false;
 
   constructor(stage: Stage) {
     this.stage = stage;
@@ -99,7 +101,8 @@ class Trial {
   async prepare(): Promise<void> {
     const { id, stage } = this;
     await manager.createJob('rows', { args: [id], jobId: id });
-    await until('the first step', async () => (await manager.getJob(id)).steps?.[0]?.state === 'completed');
+    // If the gate opened before the first step has its reply, the second would follow without a check for a pause.
+    await until('the first gate', () => this.hasReachedFirst);
     if (stage === 'pausing' || stage === 'paused') await manager.pauseJob(id);
     if (stage === 'running' || stage === 'pausing') return;
     this.first.resolve();

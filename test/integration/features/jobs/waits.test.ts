@@ -498,6 +498,8 @@ describe('a child', () => {
     const id = await manager.createJob('parent', { userId: 'ann' });
     await expect(resultOf(id)).rejects.toThrow('has timed out');
     const childId = (await manager.getJob(id)).steps?.[0]?.taskId as string;
+    // The timeout may pass before a worker has registered the child.
+    await until('the record', () => app.broker.command('EXISTS', `celeriac:job:${childId}`));
     await until('the cancel', async () => (await manager.getJob(childId)).status === 'cancelled');
     expect((await manager.getJob(childId)).userId).toBe('ann');
   });
@@ -592,7 +594,7 @@ describe('a child', () => {
   });
 
   test('must be called with the same arguments in each run', async () => {
-    const child = app.task('child', (value: number) => value);
+    const child = app.task('child', (value: number) => parked().then(() => value));
     const parent = app.task('parent', JOB, (task) =>
       task.call('child', child.s(Math.random()).set({ countdown: 0.5 })),
     );
