@@ -57,6 +57,7 @@ async function shop(settings: Record<string, unknown> = {}, hasUnique = false) {
   const recorded = (count: number) => until(`${count} record(s)`, async () => (await records()).length === count);
   /** A worker deletes a task's record after it has stored the result, so a caller can see the result first. */
   const noRecordKeys = () => until('no key', async () => String(await redis.command('KEYS', 'celeriac:runn*')) === '');
+  /** A record and the state STARTED are written before the handler starts, so neither shows that it has. */
   const running = (count: number) =>
     until('the runs', () => effects.filter((each) => each.startsWith('pay')).length === count);
   const startOther = async (queue = 'celery') => {
@@ -76,6 +77,13 @@ async function shop(settings: Record<string, unknown> = {}, hasUnique = false) {
     await until('the death', async () => (await redis.command('ZSCORE', keys.runners, instance)) !== 'inf');
     return other;
   };
+  /** Cuts the first worker off and ends its lease, with no other worker to recover it. */
+  const endLease = async (): Promise<void> => {
+    proxy.refuse(true);
+    // A renewal that the proxy has already passed on must reach Redis first.
+    await redis.command('PING');
+    await redis.command('ZADD', keys.members, 1, instance);
+  };
   const endGrace = async (): Promise<void> => {
     await setGoneSince(redis);
     await recorded(0);
@@ -89,7 +97,7 @@ async function shop(settings: Record<string, unknown> = {}, hasUnique = false) {
         .onError(note(`refund ${id}`)),
       note(`ship ${id}`),
     ).applyAsync();
-  /** Returns the effects of follow-up tasks, once those that were sent so far have run. */
+  /** Returns the effects of follow-up tasks, once those that were sent so far have run. A second consumer can overtake them. */
   const followUps = async (): Promise<string[]> => {
     await (await client.sendTask('note', { args: ['pay nothing'] })).get({ timeout: 60 });
     return effects.filter((each) => !each.startsWith('pay')).sort();
@@ -112,6 +120,7 @@ async function shop(settings: Record<string, unknown> = {}, hasUnique = false) {
     running,
     startOther,
     cutOff,
+    endLease,
     endGrace,
     order,
     followUps,
@@ -126,7 +135,7 @@ test("ten leases after a worker's death, its tasks fail without a retry, and so 
   const body = await chord([s.client.signature('pay')], s.note('total').onError(s.note('no total'))).applyAsync();
   await s.client.sendTask('pay', { taskId: 'plain' });
   await s.client.sendTask('pay-or-keep', { taskId: 'kept' });
-  await s.recorded(4);
+  await s.running(4);
   await s.cutOff();
   await setGoneSince(s.redis, Date.now() / 1000 - 9.9 * 600);
   expect(await new RunRecords(s.redis, keys).ofDead(10 * 600)).toEqual([]);
@@ -223,9 +232,10 @@ test('a worker that returns too late drops the outcome of a task with follow-ups
     s.order('replaced', 'pay-and-replace'),
     s.client.sendTask('pay', { taskId: 'plain' }),
   ]);
-  await s.recorded(3);
+  await s.running(3);
   await s.cutOff();
   await s.endGrace();
+  await until('the errbacks', () => s.effects.includes('refund chained') && s.effects.includes('refund replaced'));
   s.release();
   s.proxy.refuse(false);
   reconnectNow();
@@ -245,6 +255,7 @@ test('a task does not start if the reply to its ack arrives after another worker
   await s.startOther();
   await until('the death', async () => (await s.redis.command('ZSCORE', keys.members, s.instance)) === null);
   await s.endGrace();
+  await until('the errback', () => s.effects.includes('refund a'));
   s.proxy.refuse(false);
   reconnectNow();
   await until('the reply', () => s.lines.some((line) => line.includes('pay[a] does not start')));
@@ -354,12 +365,12 @@ test('a lost task is not failed if it has a later outcome or run, and is only re
 test('the rerun of a lost task sends the message of its record, and a revoke ends its chain. Both delete the record', async () => {
   const s = await shop({ taskTrackStarted: true });
   const [, last] = await Promise.all([s.order('rerun'), s.order('revoked')]);
+  await s.running(2);
   await until(
     'the stored states',
     async () => (await s.state('rerun')) === 'STARTED' && (await s.state('revoked')) === 'STARTED',
   );
-  s.proxy.refuse(true);
-  await s.redis.command('ZADD', keys.members, 1, s.instance);
+  await s.endLease();
   await s.client.history.rerun('rerun');
   expect(await revokeLost(s.client.history.watchPorts(new AbortController().signal).operations, 'revoked', null)).toBe(
     true,
@@ -374,10 +385,10 @@ test("the rerun of a chord's lost part completes the chord", async () => {
   const s = await shop({ taskTrackStarted: true });
   const parts = [s.client.signature('pay').set({ taskId: 'part' }), s.note('other')];
   const body = await chord(parts, s.note('total')).applyAsync();
+  await s.running(1);
   await until('the parts', async () => s.effects.includes('other') && (await s.state('part')) === 'STARTED');
   await until('the count', async () => (await s.records()).length === 1 && s.first.state.active.size === 1);
-  s.proxy.refuse(true);
-  await s.redis.command('ZADD', keys.members, 1, s.instance);
+  await s.endLease();
   const { operations } = s.client.history.watchPorts(new AbortController().signal);
   expect(await awaitsLostPart(operations, 'part')).toBe(false);
   await s.client.history.rerun('part');
@@ -409,7 +420,7 @@ test('a cold stop fails its tasks at once, and revokes the terminated ones', asy
     s.client.sendTask('pay', { taskId: 'plain' }),
   ]);
   await s.running(4);
-  await s.client.control.revoke('terminated', { terminate: true, reply: true, limit: 1 });
+  await s.client.control.revoke('terminated', { terminate: true, reply: true, limit: 1, timeout: 60 });
   await s.first.stop('cold');
   expect(await Promise.all(['a', 'job', 'plain', 'terminated'].map(s.state))).toEqual([
     'FAILURE',
