@@ -2,6 +2,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Celeriac } from '../../../src/index.ts';
 import { tempFolder, useRedis } from '../../support/fixture.ts';
 import { startWorker } from '../../support/processes.ts';
 import { openShop } from '../../support/shop.ts';
@@ -9,6 +10,14 @@ import { until } from '../../support/until.ts';
 
 const APP = join(import.meta.dirname, '..', '..', 'fixtures', 'apps', 'terminated.mjs');
 const server = useRedis();
+
+/** Sends a task, and makes its hard time limit pass once it waits at its gate. A fixed limit could pass before that. */
+async function timeOutAtGate(app: Celeriac, task: string, gate: string) {
+  const result = await app.sendTask(task, { args: [gate] });
+  await until('the gate', () => existsSync(`${gate}.begun`));
+  await app.control.timeLimit(task, { hard: 0.001 });
+  return result;
+}
 
 describe.each([
   ['pool async', ['-c', '2']],
@@ -21,7 +30,7 @@ describe.each([
     await startWorker({ broker }, { app: APP, args: [...args, '--without-mingle'] });
     const other = await app.sendTask('gated', { args: [otherGate] });
     await until('the other task', () => existsSync(`${otherGate}.begun`));
-    const late = await app.sendTask(`late.${where}`, { args: [gate] });
+    const late = await timeOutAtGate(app, `late.${where}`, gate);
     await expect(late.get()).rejects.toThrow('TimeLimitExceeded');
     writeFileSync(gate, '');
     await until('the end of the call', () => existsSync(`${gate}.ended`));
@@ -39,7 +48,7 @@ test.each([
   const [gate, openGate] = [join(folder, 'late'), join(folder, 'open')];
   const { app } = openShop(broker);
   await startWorker({ broker }, { app: APP, args: ['-c', '1', '--without-mingle'] });
-  const late = await app.sendTask(`late.${signal}`, { args: [gate] });
+  const late = await timeOutAtGate(app, `late.${signal}`, gate);
   await expect(late.get({ timeout: 30 })).rejects.toThrow('TimeLimitExceeded');
   writeFileSync(openGate, '');
   expect(await (await app.sendTask('gated', { args: [openGate] })).get()).toBeNull();

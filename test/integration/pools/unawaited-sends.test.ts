@@ -79,7 +79,8 @@ test.each([
   // The neighbor keeps the child alive.
   if (pool !== 'solo') await client.sendTask('gated', { args: [neighbor.path] });
   const result = await client.sendTask('campaign', { args: [campaign.path] });
-  await until('the tasks run', () => campaign.hasBegun());
+  // The first send loads modules, during which a child would count as blocked, and be killed.
+  await until('the first send', () => client.broker.command('EXISTS', 'early'));
   await result.revoke({ terminate: true });
   await until('the timer has sent', async () => (await client.broker.command('LLEN', 'afterwards')) === 1);
   neighbor.open();
