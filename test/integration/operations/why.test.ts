@@ -5,6 +5,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, expect, test } from '@jest/globals';
+import { BrokerKeys } from '../../../src/broker/base/keys.ts';
+import { RunRecords } from '../../../src/broker/leases/run-records.ts';
 import { Celeriac, chain, chord, JobManager, type TaskPlace, type Whereabouts } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
 import { envelope, testPort } from '../../support/channel.ts';
@@ -219,6 +221,8 @@ test('why suggests resuming a job that was lost with its worker, or restarting i
   const plain = await client.sendTask('incidents.early-job');
   const manager = autoClose(new JobManager(client));
   await until('the jobs to run', async () => (await plain.state()) === 'STARTED' && existsSync(saved));
+  // STARTED is stored before the ack. Until then, the message would be recovered, and the job would not be lost.
+  await until('the acks', async () => (await new RunRecords(client.broker, new BrokerKeys()).all()).length === 2);
   await worker.kill();
   const adviceFor = async (id: string): Promise<string | null> => {
     let found: Whereabouts | undefined;

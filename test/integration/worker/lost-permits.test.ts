@@ -56,8 +56,9 @@ async function declaredDead(options: object) {
   const old = await send('old');
   await untilStory('+old');
   const [former] = await owners();
-  await start('second@h', options);
+  // The second worker comes last, because a stall could make it recover the first before the cut.
   proxy.refuse(true);
+  await start('second@h', options);
   await until('the release', async () => !(await owners()).includes(former as string));
   return old;
 }

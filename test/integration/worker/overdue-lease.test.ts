@@ -53,6 +53,8 @@ async function busyWorker({ url = server.freshDb(), isTestWorker = false, afterR
   await until('the job to run', () => ran.length === 1);
   for (const [i, name] of PREFETCHED.entries()) results.push(await client.sendTask(name, { args: [`${name} ${i}`] }));
   await until('the prefetch', () => lines.filter((line) => line.endsWith('] received')).length === ALL.length);
+  // A message from a blocking pop is received before its claim reaches Redis.
+  await until('the claims', async () => (await redis.command('HLEN', keys.unacked)) === ALL.length);
 
   const leaseExpired = (): Promise<void> =>
     until(

@@ -85,6 +85,8 @@ test.each([
   await worker.kill();
   await start();
   await until('it runs again', () => readFileSync(`${file}.innocent`, 'utf8') === 'runs\nruns\n');
+  // A task can start before the claim of its message reaches Redis.
+  await until('it is held', async () => (await redis.command('HLEN', 'unacked')) === 1);
   const [entry] = (await redis.command('HVALS', 'unacked')) as string[];
   expect(entry?.includes('celeriac_crashes')).toBe(!isStopped);
 });

@@ -191,8 +191,7 @@ test('a worker exits with EADDRINUSE if its health port is in use', async () => 
   const { port: number } = taken.address() as { port: number };
   const args = ['--health-port', String(number), 'celeriac_probe_host=127.0.0.1'];
   const refused = await startWorker({ broker }, { args, awaitReady: false });
-  await until('it has ended', () => refused.child.exitCode !== null);
-  expect([refused.child.exitCode, refused.output()]).toEqual([1, expect.stringContaining('EADDRINUSE')]);
+  expect([await refused.ended, refused.output()]).toEqual([1, expect.stringContaining('EADDRINUSE')]);
 });
 
 /** Advances the probe thread's clock by an hour on every read. */

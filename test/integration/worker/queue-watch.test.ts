@@ -21,9 +21,8 @@ beforeAll(() => {
 test("the oldest worker exports a queue's metrics, and the next worker takes over when it dies", async () => {
   const { config } = new Celeriac('test', { brokerUrl: url });
   const { keys, prioritySteps } = brokerSettings(config, 'read');
-  const settings = { celeriacLeaseSeconds: 3 };
-  const first = await startWorker({ broker: url }, { settings, args: ['-n', 'first@%h'] });
-  await startWorker({ broker: url }, { settings, args: ['-n', 'second@%h', '-Q', 'celery,mails'] });
+  const first = await startWorker({ broker: url }, { args: ['-n', 'first@%h'] });
+  await startWorker({ broker: url }, { args: ['-n', 'second@%h', '-Q', 'celery,mails'] });
   const instances = ((await port.command('ZRANGE', keys.members, 0, -1)) as string[]).toSorted();
   expect(instances).toHaveLength(2);
   const [one, two] = instances.map(
@@ -34,6 +33,7 @@ test("the oldest worker exports a queue's metrics, and the next worker takes ove
   expect([...(await one.collect(['celery'])).keys()]).toEqual(['celery']);
   expect([...(await two.collect(['celery', 'mails'])).keys()]).toEqual(['mails']);
   await first.kill();
+  await port.command('ZADD', keys.members, 'XX', 1, instances[0] as string);
   await until(
     'the second worker to export both queues',
     async () => (await two.collect(['celery', 'mails'])).size === 2,

@@ -14,6 +14,7 @@ import { startWorker } from '../../support/processes.ts';
 import { named, Proxy } from '../../support/proxy.ts';
 import { ask, startSentinel, startServer } from '../../support/redis.ts';
 import { openShop, resultOf } from '../../support/shop.ts';
+import { withoutStalls } from '../../support/stalls.ts';
 import { until } from '../../support/until.ts';
 import { testWorker } from '../../support/worker.ts';
 
@@ -262,7 +263,9 @@ test.each(['a wrong password', 'failing credentials'])(
     await redis.command('CLIENT', 'KILL', 'TYPE', 'pubsub');
     // With Celery's delays, these attempts would take three minutes.
     await until('many attempts', () => Number(attempts) >= 13);
-    expect(lines.slice(before).filter((line) => !line.startsWith('DEBUG')).length).toBeLessThanOrEqual(2);
+    expect(withoutStalls(lines.slice(before)).filter((line) => !line.startsWith('DEBUG')).length).toBeLessThanOrEqual(
+      2,
+    );
     attempts = null;
     await until('a reply', async () => (await app.control.ping({ limit: 1 })).length > 0);
   },

@@ -63,7 +63,8 @@ beforeEach(async () => {
 async function refuse(words: string, ...servers: RedisPort[]): Promise<() => Promise<unknown>> {
   const set = (count: number): Promise<unknown> =>
     Promise.all(servers.map((server) => server.command('CONFIG', 'SET', 'min-replicas-to-write', count)));
-  await until('the task runs', () => runs === 1);
+  // The task can start before the claim of its message reaches Redis.
+  await until('the task runs', async () => runs === 1 && (await broker.command('HLEN', 'unacked')) === 1);
   wording = words;
   await set(1);
   gate.resolve();
