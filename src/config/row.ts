@@ -1,6 +1,6 @@
 /** The definition of a single setting, which is one row in the settings table. */
 
-import { type Kind, type Options } from './kinds.ts';
+import { nullable, type Kind, type Options } from './kinds.ts';
 
 /**
  * The value type of each option in a dict setting, by option name. Null means that the option is not validated, because
@@ -30,6 +30,13 @@ export function row<T>(kind: Kind<T>, value: NoInfer<T>, doc: string, extras: Ex
   return { kind, default: value, doc, ...extras };
 }
 
+/** Defines a setting that may be null, and is by default. */
+export function optional<T>(kind: Kind<T>, doc: string, extras?: Extras): Row<T | null> {
+  return row(nullable(kind), null, doc, extras);
+}
+
+export const BYTES = { unit: 'bytes' } as const;
 export const SECONDS = { unit: 'seconds' } as const;
 export const INERT = { isInert: true } as const;
+export const INERT_SECONDS = { ...SECONDS, ...INERT } as const;
 export const EMPTY_DICT: Options = {};

@@ -1,7 +1,7 @@
 /** Settings for beat, the periodic task scheduler. */
 
-import { amount, count, dict, flag, name, nullable, text } from '../kinds.ts';
-import { EMPTY_DICT, SECONDS, row } from '../row.ts';
+import { amount, count, dict, flag, name, text } from '../kinds.ts';
+import { EMPTY_DICT, optional, row, SECONDS } from '../row.ts';
 
 export const BEAT = {
   // This setting's variable would normally be CELERY_BEAT_SCHEDULE. Celery already uses that name for the `beat
@@ -28,16 +28,10 @@ export const BEAT = {
   beat_enable_remote_control: row(flag, false, 'Make beat reply to `celery inspect ping`.', {
     flag: 'beat --enable-remote-control',
   }),
-  beat_remote_control_max_tick_age: row(
-    nullable(amount),
-    null,
+  beat_remote_control_max_tick_age: optional(
+    amount,
     'Beat stops replying to ping if it has not checked for due tasks for this long; null: twice its maximum sleep, and at least 60 s; 0: it always replies.',
     SECONDS,
   ),
-  beat_cron_starting_deadline: row(
-    nullable(count()),
-    null,
-    'How late a missed crontab run may still be sent.',
-    SECONDS,
-  ),
+  beat_cron_starting_deadline: optional(count(), 'How late a missed crontab run may still be sent.', SECONDS),
 } as const;

@@ -1,7 +1,7 @@
 /** Settings for the broker and its connections. */
 
 import { amount, choice, count, credentials, dict, flag, name, nullable, ssl, text, urls, integers } from '../kinds.ts';
-import { SECONDS, INERT, EMPTY_DICT, row, type OptionKinds } from '../row.ts';
+import { EMPTY_DICT, INERT, INERT_SECONDS, optional, row, SECONDS, type OptionKinds } from '../row.ts';
 
 const UNREAD = null;
 
@@ -54,8 +54,8 @@ export const BROKER = {
     "URL of the broker. If there are several, they are tried in turn. If it is not set, REDIS_URL or REDIS_HOST applies before the default (run/configuration.md). Celery's default is amqp.",
     { flag: '-b, --broker' },
   ),
-  broker_read_url: row(nullable(urls), null, 'Broker to consume from; null: broker_url.'),
-  broker_write_url: row(nullable(urls), null, 'Broker to send to; null: broker_url.'),
+  broker_read_url: optional(urls, 'Broker to consume from; null: broker_url.'),
+  broker_write_url: optional(urls, 'Broker to send to; null: broker_url.'),
   broker_transport_options: row(
     dict,
     EMPTY_DICT,
@@ -64,9 +64,8 @@ export const BROKER = {
   ),
   broker_connection_timeout: row(amount, 4, 'Timeout for one connection attempt.', SECONDS),
   broker_connection_retry: row(flag, true, 'Reconnect after the connection was lost.'),
-  broker_connection_retry_on_startup: row(
-    nullable(flag),
-    null,
+  broker_connection_retry_on_startup: optional(
+    flag,
     'Retry if the first connection fails; null: same as broker_connection_retry.',
   ),
   broker_connection_max_retries: row(
@@ -80,9 +79,8 @@ export const BROKER = {
     'Restart the consumer after a channel error. celeriac always continues after a Redis error (run/outages.md).',
     INERT,
   ),
-  broker_failover_strategy: row(
-    nullable(choice('round-robin', 'shuffle')),
-    null,
+  broker_failover_strategy: optional(
+    choice('round-robin', 'shuffle'),
     'How to choose the next of several broker URLs; null: round-robin.',
   ),
   broker_pool_limit: row(
@@ -91,22 +89,18 @@ export const BROKER = {
     'Size of the broker connection pool. celeriac shares a single connection.',
     INERT,
   ),
-  broker_pool_acquire_timeout: row(nullable(amount), null, 'How long to wait for a connection from the pool.', {
-    ...SECONDS,
-    ...INERT,
-  }),
+  broker_pool_acquire_timeout: optional(amount, 'How long to wait for a connection from the pool.', INERT_SECONDS),
   broker_heartbeat: row(nullable(amount), 120, 'AMQP heartbeats.', INERT),
   broker_heartbeat_checkrate: row(amount, 3, 'AMQP heartbeats.', INERT),
-  broker_login_method: row(nullable(text), null, 'AMQP login.', INERT),
+  broker_login_method: optional(text, 'AMQP login.', INERT),
   broker_native_delayed_delivery_queue_type: row(text, 'quorum', 'AMQP delayed delivery.', INERT),
   broker_use_ssl: row(
     ssl,
     false,
     'TLS for the broker: a dict with ssl_ca_certs, ssl_certfile, ssl_keyfile, ssl_cert_reqs; true: trust the certificate authorities of the system.',
   ),
-  celeriac_broker_credentials: row(
-    nullable(credentials),
-    null,
+  celeriac_broker_credentials: optional(
+    credentials,
     'Rotating credentials for the broker, used instead of the password in its URL (run/redis.md).',
   ),
   celeriac_wait_for_replicas: row(

@@ -1,7 +1,7 @@
 /** Settings for events and remote control. */
 
 import { amount, flag, name, nullable, serializer, text } from '../kinds.ts';
-import { SECONDS, INERT, row } from '../row.ts';
+import { INERT, INERT_SECONDS, row } from '../row.ts';
 
 export const EVENTS = {
   event_exchange: row(name, 'celeryev', 'Name of the exchange for events.'),
@@ -12,11 +12,8 @@ export const EVENTS = {
     INERT,
   ),
   event_serializer: row(serializer, 'json', 'Serializer for events.'),
-  event_queue_ttl: row(nullable(amount), 5, 'How long an event stays in a receiver queue.', { ...SECONDS, ...INERT }),
-  event_queue_expires: row(nullable(amount), 60, 'How long an unused receiver queue is kept.', {
-    ...SECONDS,
-    ...INERT,
-  }),
+  event_queue_ttl: row(nullable(amount), 5, 'How long an event stays in a receiver queue.', INERT_SECONDS),
+  event_queue_expires: row(nullable(amount), 60, 'How long an unused receiver queue is kept.', INERT_SECONDS),
   event_queue_exclusive: row(flag, false, 'AMQP queue flag.', INERT),
   event_queue_durable: row(flag, false, 'AMQP queue flag.', INERT),
   control_exchange: row(
@@ -24,11 +21,8 @@ export const EVENTS = {
     'celery',
     'Name of the exchange for remote control. Workers and clients with different names do not see each other.',
   ),
-  control_queue_ttl: row(nullable(amount), 300, 'How long a control message stays in its queue.', {
-    ...SECONDS,
-    ...INERT,
-  }),
-  control_queue_expires: row(nullable(amount), 10, 'How long an unused reply queue is kept.', { ...SECONDS, ...INERT }),
+  control_queue_ttl: row(nullable(amount), 300, 'How long a control message stays in its queue.', INERT_SECONDS),
+  control_queue_expires: row(nullable(amount), 10, 'How long an unused reply queue is kept.', INERT_SECONDS),
   control_queue_exclusive: row(flag, false, 'AMQP queue flag.', INERT),
   control_queue_durable: row(flag, false, 'AMQP queue flag.', INERT),
 } as const;

@@ -1,22 +1,19 @@
 /** Settings for task history: the failed tasks that workers store, and the events that the job manager records. */
 
-import { count, flag, nullable, strings } from '../kinds.ts';
-import { row } from '../row.ts';
+import { count, flag, strings } from '../kinds.ts';
+import { BYTES, optional, row, SECONDS } from '../row.ts';
 
 const WEEK = 604_800;
 
 export const HISTORY = {
-  celeriac_keep_failed: row(
-    nullable(flag),
-    null,
+  celeriac_keep_failed: optional(
+    flag,
     'Store the message of each failed task, so that it can be run again (run/console.md); null: enabled unless celeriac_hide_arguments is set.',
   ),
-  celeriac_failed_max_age: row(count(1), WEEK, 'How long a failed task is kept.', { unit: 'seconds' }),
+  celeriac_failed_max_age: row(count(1), WEEK, 'How long a failed task is kept.', SECONDS),
   celeriac_failed_max_tasks: row(count(1), 10_000, 'Maximum number of failed tasks to keep.'),
-  celeriac_failed_max_bytes: row(count(1024), 16_777_216, 'Maximum total size of the stored failed tasks.', {
-    unit: 'bytes',
-  }),
-  celeriac_history_max_age: row(count(1), WEEK, 'How long the job manager keeps task events.', { unit: 'seconds' }),
+  celeriac_failed_max_bytes: row(count(1024), 16_777_216, 'Maximum total size of the stored failed tasks.', BYTES),
+  celeriac_history_max_age: row(count(1), WEEK, 'How long the job manager keeps task events.', SECONDS),
   celeriac_history_max_tasks: row(
     count(1),
     100_000,
@@ -26,7 +23,7 @@ export const HISTORY = {
     count(),
     33_554_432,
     'Maximum total size of the recorded events, capped at a tenth of maxmemory in Redis; 0: this manager records no events.',
-    { unit: 'bytes' },
+    BYTES,
   ),
   celeriac_secret_names: row(
     strings,

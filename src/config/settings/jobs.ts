@@ -1,12 +1,11 @@
 /** Settings for jobs, checkpoints and job logs. */
 
 import { choice, count, dictOf, nullable, text } from '../kinds.ts';
-import { SECONDS, row } from '../row.ts';
+import { optional, row, SECONDS } from '../row.ts';
 
 export const JOBS = {
-  celeriac_job_prefix: row(
-    nullable(text),
-    null,
+  celeriac_job_prefix: optional(
+    text,
     'Prefix of all keys of jobs, steps and checkpoints. With a global_keyprefix, outside a cluster, it is required (run/redis.md). It may be empty, also as a variable.',
   ),
   celeriac_job_meta_prefix: row(text, 'job:meta:', 'Key prefix for job metadata.'),

@@ -1,7 +1,7 @@
 /** Settings for the job manager and its HTTP API. */
 
-import { count, dict, flag, nullable, text, strings } from '../kinds.ts';
-import { EMPTY_DICT, row } from '../row.ts';
+import { count, dict, flag, text, strings } from '../kinds.ts';
+import { BYTES, EMPTY_DICT, optional, row } from '../row.ts';
 
 export const MANAGER = {
   celeriac_manager_api_keys: row(
@@ -9,20 +9,14 @@ export const MANAGER = {
     EMPTY_DICT,
     'API keys of the job manager, by name: `{ name: { key, role, user } }`. Instead of `key` you can give `sha256`, its digest in hex. `role` is "admin", "viewer" or "user" (default), `user` is the name by default.',
   ),
-  celeriac_manager_jwt_secret: row(
-    nullable(text),
-    null,
+  celeriac_manager_jwt_secret: optional(
+    text,
     'Secret for verifying JSON Web Tokens (HS256, 384, 512), of 32 bytes or more.',
   ),
-  celeriac_manager_jwks_url: row(
-    nullable(text),
-    null,
-    'URL of the JSON Web Key Set with the public keys for verifying tokens.',
-  ),
-  celeriac_manager_jwt_issuer: row(nullable(text), null, 'Issuer that tokens must have; null: any.'),
-  celeriac_manager_jwt_audience: row(
-    nullable(text),
-    null,
+  celeriac_manager_jwks_url: optional(text, 'URL of the JSON Web Key Set with the public keys for verifying tokens.'),
+  celeriac_manager_jwt_issuer: optional(text, 'Issuer that tokens must have; null: any.'),
+  celeriac_manager_jwt_audience: optional(
+    text,
     'Audience (`aud`) that tokens must have; null: tokens with an audience are rejected.',
   ),
   celeriac_manager_jwt_role_claim: row(
@@ -30,9 +24,8 @@ export const MANAGER = {
     'role',
     'The token claim (a string or a list) that contains `admin` for administrators.',
   ),
-  celeriac_manager_jwt_viewer_claim: row(
-    nullable(text),
-    null,
+  celeriac_manager_jwt_viewer_claim: optional(
+    text,
     'The token claim (a string or a list) that contains `viewer` for users with read-only access to everything; null: tokens cannot grant the viewer role.',
   ),
   celeriac_manager_open_access: row(
@@ -55,7 +48,7 @@ export const MANAGER = {
     count(1),
     1_048_576,
     'Maximum size of a request body. Larger requests are rejected.',
-    { unit: 'bytes' },
+    BYTES,
   ),
   celeriac_manager_legacy_conflicts: row(
     flag,

@@ -1,7 +1,7 @@
 /** Worker and message settings that exist only in celeriac, not in Celery. */
 
-import { amount, count, dict, flag, name, nullable, port, text, strings } from '../kinds.ts';
-import { EMPTY_DICT, SECONDS, row } from '../row.ts';
+import { amount, count, dict, flag, name, port, text, strings } from '../kinds.ts';
+import { BYTES, EMPTY_DICT, optional, row, SECONDS } from '../row.ts';
 
 export const OWN = {
   celeriac_lease_seconds: row(
@@ -26,7 +26,7 @@ export const OWN = {
     count(1),
     268_435_456,
     'Maximum size of a message, also after decompression. Larger messages are rejected.',
-    { unit: 'bytes' },
+    BYTES,
   ),
   celeriac_max_crashes: row(
     count(),
@@ -53,16 +53,15 @@ export const OWN = {
     [],
     'Names of the headers that identify the tenant of a task: `["_schema_name"]`. They are passed on like `celeriac_passed_headers`, and calls that differ in them share no cached result, unique key, debounce or batch (write/tenants.md).',
   ),
-  celeriac_task_log_level: row(
-    nullable(name),
-    null,
+  celeriac_task_log_level: optional(
+    name,
     'Log level for task loggers, like the `celery.task` logger in Python; null: the level of the worker (-l).',
   ),
   celeriac_log_max_bytes: row(
     count(),
     0,
     'The log file of a worker or beat is rotated before it grows beyond this size; 0: never.',
-    { unit: 'bytes' },
+    BYTES,
   ),
   celeriac_log_backup_count: row(count(1), 5, 'How many rotated log files are kept.'),
   celeriac_child_concurrency: row(
@@ -103,14 +102,9 @@ export const OWN = {
     [],
     'The variables of the settings without which a worker refuses to start. Any source of such a setting will do. A variable that is no setting only causes a warning. `celeriac adopt` lists those that contain passwords.',
   ),
-  celeriac_once_url: row(
-    nullable(name),
-    null,
-    'URL of the Redis that stores the locks of celery-once; null: the broker.',
-  ),
-  celeriac_singleton_url: row(
-    nullable(name),
-    null,
+  celeriac_once_url: optional(name, 'URL of the Redis that stores the locks of celery-once; null: the broker.'),
+  celeriac_singleton_url: optional(
+    name,
     'URL of the Redis that stores the locks of celery-singleton; null: the result backend if its URL begins with redis://, otherwise the broker.',
   ),
   celeriac_revoked_store: row(flag, true, 'Store revoked ids in Redis, for workers that start later.'),
@@ -120,23 +114,17 @@ export const OWN = {
     'How long a terminated task may take to stop by itself before its process is killed. SIGKILL skips this grace period.',
     SECONDS,
   ),
-  celeriac_health_port: row(nullable(port), null, 'Port for /livez and /readyz; 0: any free port; null: none.', {
+  celeriac_health_port: optional(port, 'Port for /livez and /readyz; 0: any free port; null: none.', {
     flag: 'worker --health-port',
   }),
-  celeriac_metrics_port: row(
-    nullable(port),
-    null,
+  celeriac_metrics_port: optional(
+    port,
     'Port for /metrics, for Prometheus. May be the same as celeriac_health_port; null: none.',
     { flag: 'worker --metrics-port' },
   ),
-  celeriac_probe_host: row(
-    nullable(text),
-    null,
-    'Address on which the health and metrics ports listen; null: all addresses.',
-  ),
-  celeriac_loop_block_limit: row(
-    nullable(amount),
-    null,
+  celeriac_probe_host: optional(text, 'Address on which the health and metrics ports listen; null: all addresses.'),
+  celeriac_loop_block_limit: optional(
+    amount,
     'If the event loop is blocked for this long, the worker exits and other workers take over its messages; null or 0: task_time_limit plus 30 s, or else the visibility timeout, but at least 30 s more than the hard time limit of each task that runs on that loop.',
     SECONDS,
   ),

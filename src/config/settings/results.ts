@@ -17,13 +17,12 @@ import {
   integer,
   zone,
 } from '../kinds.ts';
-import { SECONDS, INERT, EMPTY_DICT, row } from '../row.ts';
+import { EMPTY_DICT, INERT, optional, row, SECONDS } from '../row.ts';
 import { TRANSPORT_OPTIONS } from './broker.ts';
 
 export const RESULTS = {
-  result_backend: row(
-    nullable(text),
-    null,
+  result_backend: optional(
+    text,
     'Where results are stored: a Redis URL, django-db, django-cache or db+URL; null or "disabled": results are not stored. If it is not set, REDIS_BACKEND_URL or REDIS_HOST applies, or else the Redis of the broker if no broker URL is set either (run/configuration.md).',
     {
       flag: '--result-backend',
@@ -45,49 +44,42 @@ export const RESULTS = {
     },
   ),
   result_expires: row(nullable(amount), 86_400, 'How long results are kept; null or 0: forever.', SECONDS),
-  result_chord_expires: row(
-    nullable(amount),
-    null,
+  result_chord_expires: optional(
+    amount,
     'How long the counters of a chord are kept in Redis; null: same as result_expires, 0: forever.',
     SECONDS,
   ),
-  result_failure_expires: row(
-    nullable(amount),
-    null,
+  result_failure_expires: optional(
+    amount,
     'How long results of failed tasks are kept; null: same as result_expires, 0: forever. It has no effect in a database.',
     SECONDS,
   ),
   result_extended: row(flag, false, 'Also store the name, arguments, worker, retries and queue of a task.'),
   result_serializer: row(serializer, 'json', 'Serializer for results.'),
-  result_compression: row(
-    nullable(name),
-    null,
+  result_compression: optional(
+    name,
     'Compression of results: gzip, zlib, brotli or zstd; null: none. Python needs Celery 5.7 to read them. It has no effect in a database or with django-cache.',
   ),
-  celeriac_django_database_url: row(
-    nullable(text),
-    null,
+  celeriac_django_database_url: optional(
+    text,
     'Database URL for the django-db backend: postgres://..., mysql://... or sqlite:////PATH.',
   ),
-  celeriac_django_database_timezone: row(
-    nullable(zone),
-    null,
+  celeriac_django_database_timezone: optional(
+    zone,
     'Time zone in which Django writes times to MySQL or SQLite (`connection.timezone_name`); null: UTC.',
   ),
-  celeriac_django_cache_url: row(
-    nullable(text),
-    null,
+  celeriac_django_cache_url: optional(
+    text,
     'Redis URL for the django-cache backend, with the key_prefix and version of the cache as query parameters.',
   ),
-  database_url: row(nullable(text), null, 'Database URL, used if result_backend is just "database".'),
-  database_table_names: row(nullable(dict), null, 'Table names for the db+... backend: task, group.'),
-  database_table_schemas: row(nullable(dict), null, 'Table schemas for the db+... backend: task, group.'),
-  celeriac_database_result_format: row(
-    nullable(choice('pickle', 'serializer')),
-    null,
+  database_url: optional(text, 'Database URL, used if result_backend is just "database".'),
+  database_table_names: optional(dict, 'Table names for the db+... backend: task, group.'),
+  database_table_schemas: optional(dict, 'Table schemas for the db+... backend: task, group.'),
+  celeriac_database_result_format: optional(
+    choice('pickle', 'serializer'),
     'Format of db+... results: pickle (Celery 5.6 and 5.7 read it) or serializer (result_serializer; needs 5.7); null: as the latest stored results.',
   ),
-  result_persistent: row(nullable(flag), null, 'AMQP results.', INERT),
+  result_persistent: optional(flag, 'AMQP results.', INERT),
   result_exchange: row(text, 'celeryresults', 'AMQP results.', INERT),
   result_exchange_type: row(text, 'direct', 'AMQP results.', INERT),
   result_cache_max: row(
@@ -123,19 +115,17 @@ export const RESULTS = {
       unit: 'milliseconds',
     },
   ),
-  redis_host: row(nullable(text), null, 'Redis host, used if result_backend is just "redis".'),
-  redis_port: row(nullable(count(1)), null, 'Port of redis_host.'),
-  redis_db: row(nullable(count()), null, 'Database of the result backend, if its URL has none.'),
-  redis_username: row(nullable(text), null, 'User of the result backend, if its URL has none.'),
-  redis_password: row(nullable(text), null, 'Password of the result backend, if its URL has none.'),
-  redis_backend_use_ssl: row(
-    nullable(ssl),
-    null,
+  redis_host: optional(text, 'Redis host, used if result_backend is just "redis".'),
+  redis_port: optional(count(1), 'Port of redis_host.'),
+  redis_db: optional(count(), 'Database of the result backend, if its URL has none.'),
+  redis_username: optional(text, 'User of the result backend, if its URL has none.'),
+  redis_password: optional(text, 'Password of the result backend, if its URL has none.'),
+  redis_backend_use_ssl: optional(
+    ssl,
     'TLS for the result backend, in the format of broker_use_ssl. Requires a rediss:// URL.',
   ),
-  redis_max_connections: row(
-    nullable(count(1)),
-    null,
+  redis_max_connections: optional(
+    count(1),
     'Size of the connection pool of the result backend. celeriac shares a single connection.',
     INERT,
   ),
@@ -145,12 +135,11 @@ export const RESULTS = {
     'How long a Redis command may wait for its reply; 0: no limit, null: 60.',
     SECONDS,
   ),
-  redis_socket_connect_timeout: row(nullable(amount), null, 'Timeout for one connection attempt; null: 4.', SECONDS),
+  redis_socket_connect_timeout: optional(amount, 'Timeout for one connection attempt; null: 4.', SECONDS),
   redis_retry_on_timeout: row(flag, false, 'celeriac always resends commands after reconnecting.', INERT),
   redis_socket_keepalive: row(flag, false, 'TCP keep-alive is always on.', INERT),
-  redis_backend_health_check_interval: row(
-    nullable(amount),
-    null,
+  redis_backend_health_check_interval: optional(
+    amount,
     'Send PING after this much idle time; 0: never, null: 25.',
     SECONDS,
   ),
@@ -160,20 +149,14 @@ export const RESULTS = {
     'Share one backend among threads. celeriac always uses one connection per process.',
     INERT,
   ),
-  redis_backend_credential_provider: row(
-    nullable(anything),
-    null,
+  redis_backend_credential_provider: optional(
+    anything,
     'A Python class. Use celeriac_backend_credentials instead.',
     INERT,
   ),
-  celeriac_backend_credentials: row(
-    nullable(credentials),
-    null,
+  celeriac_backend_credentials: optional(
+    credentials,
     'Rotating credentials for the result backend, like celeriac_broker_credentials.',
   ),
-  redis_client_name: row(
-    nullable(text),
-    null,
-    'Name of the connections to the result backend, as CLIENT LIST shows it.',
-  ),
+  redis_client_name: optional(text, 'Name of the connections to the result backend, as CLIENT LIST shows it.'),
 } as const;

@@ -14,7 +14,7 @@ import {
   serializer,
   text,
 } from '../kinds.ts';
-import { SECONDS, INERT, row } from '../row.ts';
+import { INERT, optional, row, SECONDS } from '../row.ts';
 
 export const TASKS = {
   task_default_queue: row(
@@ -22,9 +22,9 @@ export const TASKS = {
     'celery',
     'Queue for tasks that do not specify one. Also the default exchange and routing key.',
   ),
-  task_default_exchange: row(nullable(name), null, 'Exchange of the default queue; null: task_default_queue.'),
+  task_default_exchange: optional(name, 'Exchange of the default queue; null: task_default_queue.'),
   task_default_exchange_type: row(name, 'direct', 'Type of the default exchange.'),
-  task_default_routing_key: row(nullable(name), null, 'Routing key of the default queue; null: task_default_queue.'),
+  task_default_routing_key: optional(name, 'Routing key of the default queue; null: task_default_queue.'),
   task_default_queue_type: row(text, 'classic', 'AMQP queue type.', INERT),
   task_create_missing_queue_type: row(text, 'classic', 'AMQP queue type.', INERT),
   task_create_missing_queues: row(
@@ -32,31 +32,24 @@ export const TASKS = {
     true,
     'Create queues that are used but not configured, each with an exchange and a routing key of its name.',
   ),
-  task_create_missing_queue_exchange_type: row(
-    nullable(name),
-    null,
+  task_create_missing_queue_exchange_type: optional(
+    name,
     'Exchange type of automatically created queues; null: direct.',
   ),
-  task_queues: row(
-    nullable(queues),
-    null,
+  task_queues: optional(
+    queues,
     'Queues to consume and to send to: a dict by name, or a list of names, queue objects and `new Broadcast(name)`; null: the default queue.',
   ),
-  task_routes: row(
-    nullable(routes),
-    null,
-    'Routes tasks to queues by name, glob or regular expression, or with a function.',
-  ),
-  task_queue_max_priority: row(nullable(count()), null, 'AMQP queue argument.', INERT),
-  task_default_priority: row(
-    nullable(count()),
-    null,
+  task_routes: optional(routes, 'Routes tasks to queues by name, glob or regular expression, or with a function.'),
+  task_queue_max_priority: optional(count(), 'AMQP queue argument.', INERT),
+  task_default_priority: optional(
+    count(),
     'Priority for tasks that do not specify one, 0 to 9. With Redis, 0 is the highest.',
   ),
   task_inherit_parent_priority: row(flag, false, 'Tasks inherit the priority of the task that sends them.'),
   task_default_delivery_mode: row(anything, 2, 'delivery_mode in the message. It makes no difference in Redis.'),
   task_serializer: row(serializer, 'json', 'Serializer for task arguments.'),
-  task_compression: row(nullable(name), null, 'Compression of messages: gzip, zlib, zstd or brotli.'),
+  task_compression: optional(name, 'Compression of messages: gzip, zlib, zstd or brotli.'),
   task_repr_maxlevels: row(
     nullable(count()),
     3,
@@ -94,19 +87,16 @@ export const TASKS = {
     true,
     'Tasks that acknowledge late are also acknowledged if they failed or reached their time limit.',
   ),
-  task_acks_on_failure: row(
-    nullable(flag),
-    null,
+  task_acks_on_failure: optional(
+    flag,
     'Like task_acks_on_failure_or_timeout, but only for failures; null: use that setting.',
   ),
-  task_acks_on_timeout: row(
-    nullable(flag),
-    null,
+  task_acks_on_timeout: optional(
+    flag,
     'Like task_acks_on_failure_or_timeout, but only for time limits; null: use that setting.',
   ),
-  task_reject_on_worker_lost: row(
-    nullable(flag),
-    null,
+  task_reject_on_worker_lost: optional(
+    flag,
     'Requeue a task if its process dies. Applies to tasks that acknowledge late.',
   ),
   task_retry_on_worker_lost: row(
@@ -114,36 +104,29 @@ export const TASKS = {
     false,
     'If the process of a task dies, retry the task after its default_retry_delay, up to its max_retries. Also for tasks that acknowledge early.',
   ),
-  task_dead_letter_queue: row(
-    nullable(name),
-    null,
+  task_dead_letter_queue: optional(
+    name,
     'Keep permanently failed tasks, with their error. `celeriac dead-letter` lists them under this name and can send them again; null: do not keep them.',
   ),
-  task_dead_letter_routing_key: row(
-    nullable(text),
-    null,
+  task_dead_letter_routing_key: optional(
+    text,
     'celeriac does not store dead letters in a queue, so it needs no routing key.',
     INERT,
   ),
   task_ignore_result: row(flag, false, 'Do not store results.'),
   task_store_errors_even_if_ignored: row(flag, false, 'Store errors also for tasks whose results are ignored.'),
   task_track_started: row(flag, false, 'Store the state STARTED when a task begins.'),
-  task_time_limit: row(nullable(amount), null, 'Hard time limit: a task that runs longer is terminated.', {
+  task_time_limit: optional(amount, 'Hard time limit: a task that runs longer is terminated.', {
     ...SECONDS,
     flag: 'worker --time-limit',
   }),
-  task_soft_time_limit: row(nullable(amount), null, 'Soft time limit: a task that takes longer is asked to stop.', {
+  task_soft_time_limit: optional(amount, 'Soft time limit: a task that takes longer is asked to stop.', {
     ...SECONDS,
     flag: 'worker --soft-time-limit',
   }),
-  task_default_rate_limit: row(
-    nullable(anything),
-    null,
-    'Rate limit for tasks that do not specify one, such as "10/m".',
-  ),
-  task_annotations: row(
-    nullable(anything),
-    null,
+  task_default_rate_limit: optional(anything, 'Rate limit for tasks that do not specify one, such as "10/m".'),
+  task_annotations: optional(
+    anything,
     'Task options by name of the task, or "*" for all. They replace the task\'s own.',
   ),
   task_send_sent_event: row(flag, false, 'Clients send task-sent events.'),

@@ -24,7 +24,7 @@ const NOT_SHOWN = [
   /^(?:broker\/leases\/lease-thread|log\/celery-log-lines|manager\/api\/page)\.ts$/u,
 ];
 /** Calls that write to the log or to a manual. */
-const HIDDEN_CALLS = /(?:\blogger\.\w+|\.describe|^row)$/u;
+const HIDDEN_CALLS = /(?:\blogger\.\w+|\.describe|^row|^optional)$/u;
 /** The advice of `why` and the fix of a finding are fields of their own, for which the console has links. */
 const HIDDEN_NAMES = /^(?:fix|help|advice)$/u;
 
