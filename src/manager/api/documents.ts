@@ -14,6 +14,12 @@ import { JOB_STATUSES } from '../../features/jobs/store/format/status.ts';
 import { STEP_STATES } from '../../features/jobs/store/format/step-states.ts';
 import { from, orElse, time } from './to-document.ts';
 
+/** An object that the OpenAPI document defines once, under this name. */
+const component = <Shape extends z.ZodRawShape>(id: string, shape: Shape) => z.object(shape).meta({ id });
+
+/** A field that is either true or absent. */
+const flag = (description: string) => z.literal(true).optional().describe(description);
+
 export const anyObject = z.record(z.string(), z.unknown());
 const nullableString = z.string().nullable();
 const stringOrAbsent = orElse(null, nullableString);
@@ -30,7 +36,7 @@ const waitingSteps = z.array(
     name: z.string(),
     kind: waitKind,
     task_id: z.string().optional().describe('For a call, the id of the other task'),
-    is_retry: z.literal(true).optional().describe('Set if the sleep is the delay before the next attempt of the step'),
+    is_retry: flag('Set if the sleep is the delay before the next attempt of the step'),
     until: nullableString.describe('When the sleep ends or the wait times out'),
   }),
 );
@@ -45,7 +51,7 @@ const jobStep = z.object({
   error: nullableString,
   task_id: z.string().optional().describe('For a step that runs another task, the id of its last call'),
   kind: waitKind.optional().describe('What the step waits for. Absent for a function'),
-  has_value: z.literal(true).optional().describe('Set if its value has come, but the job has not run since'),
+  has_value: flag('Set if its value has come, but the job has not run since'),
   started_at: z.string().optional().describe('When the last attempt started'),
   until: z.string().optional().describe('When the sleep ends or the wait times out'),
   retry_at: z.string().optional().describe('If the step waits for its next attempt, when that is due'),
@@ -64,138 +70,120 @@ const taskActions = z
   .optional()
   .describe('With actions=true: those that the task allows now, the main one first. send: a new task can replace it');
 
-export const JobDocument = z
-  .object({
-    job_id: z.string(),
-    task_name: nullableString,
-    status: z.enum(JOB_STATUSES),
-    state: z.string().describe("Celery's state of the task"),
-    job_type: nullableString,
-    user_id: nullableString,
-    created_at: nullableString,
-    started_at: nullableString,
-    completed_at: nullableString,
-    eta: nullableString,
-    progress: anyObject.nullable().describe('current, total, percentage, message, and fields of the task'),
-    steps: orElse([], z.array(jobStep)).describe(
-      'The last 1,000 started steps, or 100 once the job is completed. Empty in lists, and for a cancelled job',
+export const JobDocument = component('Job', {
+  job_id: z.string(),
+  task_name: nullableString,
+  status: z.enum(JOB_STATUSES),
+  state: z.string().describe("Celery's state of the task"),
+  job_type: nullableString,
+  user_id: nullableString,
+  created_at: nullableString,
+  started_at: nullableString,
+  completed_at: nullableString,
+  eta: nullableString,
+  progress: anyObject.nullable().describe('current, total, percentage, message, and fields of the task'),
+  steps: orElse([], z.array(jobStep)).describe(
+    'The last 1,000 started steps, or 100 once the job is completed. Empty in lists, and for a cancelled job',
+  ),
+  start_version: orElse(null, z.int().nullable()).describe(
+    "The task's version under which the job has started. Null in lists, and unless the job has stored progress",
+  ),
+  waiting: orElse(null, jobWaiting.nullable()).describe('Set while a running job waits between two runs'),
+  result: orElse(null, z.unknown()),
+  result_omitted: from('isResultOmitted', orElse(false, z.boolean())).describe(
+    'In lists: the result or error is larger than 64 KiB and left out. GET /jobs/{id} has it',
+  ),
+  error: jobError,
+  metadata: anyObject,
+  scope: scope.describe('In GET /jobs/{id}: its values for celeriac_scope_headers, if it has any'),
+  original_job_id: nullableString,
+  resumed_from: nullableString,
+  resumed_at: nullableString,
+  resumed_as: nullableString,
+  latest: z
+    .object({ job_id: z.string(), status: z.enum(JOB_STATUSES) })
+    .describe('The job that now continues this one, after any number of resumes, or else this job itself'),
+  replaced_by_restart: flag('Set if the job in resumed_as runs from the beginning'),
+  restarted_as: nullableString.describe('The last job that ran this one again, after it had finished'),
+  new_job_id: z.string().optional().describe('After resume and restart: the id of this new job'),
+  repeated: flag('After restart: set if an earlier restart has created this job'),
+  actions: z
+    .array(z.enum(['pause', 'withdraw', 'resume', 'restart', 'cancel']))
+    .optional()
+    .describe('With actions=true: those that would change the job now. withdraw: a resume withdraws its pause'),
+  refusals: z
+    .object({ resume: refusal, restart: refusal })
+    .optional()
+    .describe('With actions=true: why a job that has stopped cannot be resumed or restarted'),
+  warnings: z
+    .array(z.string())
+    .optional()
+    .describe(
+      'After creating a job: why it may never run. After resume and restart: what of its canvas will not go on. After a cancel: that it came too late',
     ),
-    start_version: orElse(null, z.int().nullable()).describe(
-      "The task's version under which the job has started. Null in lists, and unless the job has stored progress",
-    ),
-    waiting: orElse(null, jobWaiting.nullable()).describe('Set while a running job waits between two runs'),
-    result: orElse(null, z.unknown()),
-    result_omitted: from('isResultOmitted', orElse(false, z.boolean())).describe(
-      'In lists: the result or error is larger than 64 KiB and left out. GET /jobs/{id} has it',
-    ),
-    error: jobError,
-    metadata: anyObject,
-    scope: scope.describe('In GET /jobs/{id}: its values for celeriac_scope_headers, if it has any'),
-    original_job_id: nullableString,
-    resumed_from: nullableString,
-    resumed_at: nullableString,
-    resumed_as: nullableString,
-    latest: z
-      .object({ job_id: z.string(), status: z.enum(JOB_STATUSES) })
-      .describe('The job that now continues this one, after any number of resumes, or else this job itself'),
-    replaced_by_restart: z.literal(true).optional().describe('Set if the job in resumed_as runs from the beginning'),
-    restarted_as: nullableString.describe('The last job that ran this one again, after it had finished'),
-    new_job_id: z.string().optional().describe('After resume and restart: the id of this new job'),
-    repeated: z.literal(true).optional().describe('After restart: set if an earlier restart has created this job'),
-    actions: z
-      .array(z.enum(['pause', 'withdraw', 'resume', 'restart', 'cancel']))
-      .optional()
-      .describe('With actions=true: those that would change the job now. withdraw: a resume withdraws its pause'),
-    refusals: z
-      .object({ resume: refusal, restart: refusal })
-      .optional()
-      .describe('With actions=true: why a job that has stopped cannot be resumed or restarted'),
-    warnings: z
-      .array(z.string())
-      .optional()
-      .describe(
-        'After creating a job: why it may never run. After resume and restart: what of its canvas will not go on. After a cancel: that it came too late',
-      ),
-    pause_requested: from('isPauseRequested', z.boolean()),
-    is_pause_final: z.literal(true).optional().describe('Set if a resume cannot withdraw that request'),
-    worker: nullableString,
-    problems: z.array(z.object({ key: z.string(), message: z.string() })),
-  })
-  .meta({ id: 'Job' });
+  pause_requested: from('isPauseRequested', z.boolean()),
+  is_pause_final: flag('Set if a resume cannot withdraw that request'),
+  worker: nullableString,
+  problems: z.array(z.object({ key: z.string(), message: z.string() })),
+});
 
-export const SentValueDocument = z
-  .object({
-    job_id: z.string().describe('The job that has the value. It is another one if the given job was resumed'),
-    awaited: from('isAwaited', z.boolean()).describe('False if no step waits for the value now'),
-    repeated: from('isRepeated', z.boolean()).describe('True if the job already had the same value under this name'),
-  })
-  .meta({ id: 'SentValue' });
+export const SentValueDocument = component('SentValue', {
+  job_id: z.string().describe('The job that has the value. It is another one if the given job was resumed'),
+  awaited: from('isAwaited', z.boolean()).describe('False if no step waits for the value now'),
+  repeated: from('isRepeated', z.boolean()).describe('True if the job already had the same value under this name'),
+});
 
-export const JobListDocument = z
-  .object({
-    jobs: z.array(JobDocument),
-    count: z.int().describe('How many jobs this page has'),
-    total: z.int().describe('Same as count; use count instead').meta({ deprecated: true }),
-    next_cursor: nullableString,
-  })
-  .meta({ id: 'JobList' });
+export const JobListDocument = component('JobList', {
+  jobs: z.array(JobDocument),
+  count: z.int().describe('How many jobs this page has'),
+  total: z.int().describe('Same as count; use count instead').meta({ deprecated: true }),
+  next_cursor: nullableString,
+});
 
 export const ApprovalCount = z.object({ count: z.int() });
 
-export const CheckpointDocument = z
-  .object({
-    job_id: z.string(),
-    saved_at: nullableString,
-    data: z
-      .unknown()
-      .describe('What the task saved; null if there is nothing. Steps, and lists inside steps, are not included'),
-  })
-  .meta({ id: 'JobCheckpoint' });
+export const CheckpointDocument = component('JobCheckpoint', {
+  job_id: z.string(),
+  saved_at: nullableString,
+  data: z
+    .unknown()
+    .describe('What the task saved; null if there is nothing. Steps, and lists inside steps, are not included'),
+});
 
-export const ArgumentsDocument = z
-  .object({
-    job_id: z.string(),
-    args: nullableString.describe("In Python's notation, masked as in the history. Null if unknown or hidden"),
-    kwargs: nullableString,
-  })
-  .meta({ id: 'JobArguments' });
+export const ArgumentsDocument = component('JobArguments', {
+  job_id: z.string(),
+  args: nullableString.describe("In Python's notation, masked as in the history. Null if unknown or hidden"),
+  kwargs: nullableString,
+});
 
-export const JobLinksDocument = z
-  .object({
-    job_id: z.string(),
-    parent: z
-      .object({ id: z.string(), is_job: z.boolean() })
-      .nullable()
-      .describe('The task that has sent this job. The role user gets only a job of its own'),
-    child_job_ids: z.array(z.string()).describe("Those of the steps' task_ids that are jobs which the caller may see"),
-  })
-  .meta({ id: 'JobLinks' });
+export const JobLinksDocument = component('JobLinks', {
+  job_id: z.string(),
+  parent: z
+    .object({ id: z.string(), is_job: z.boolean() })
+    .nullable()
+    .describe('The task that has sent this job. The role user gets only a job of its own'),
+  child_job_ids: z.array(z.string()).describe("Those of the steps' task_ids that are jobs which the caller may see"),
+});
 
-export const StepErrorDocument = z
-  .object({
-    job_id: z.string(),
-    name: z.string(),
-    error: jobError.describe('Null unless the step has failed with another task, whose failure is still stored'),
-  })
-  .meta({ id: 'StepError' });
+export const StepErrorDocument = component('StepError', {
+  job_id: z.string(),
+  name: z.string(),
+  error: jobError.describe('Null unless the step has failed with another task, whose failure is still stored'),
+});
 
-export const StepResultDocument = z
-  .object({
-    job_id: z.string(),
-    name: z.string(),
-    result: nullableString.describe(
-      'JSON, masked and cut after 2,000 characters. Null if none is stored, and with celeriac_hide_arguments',
-    ),
-    received: z.boolean().describe("True for a value that was sent to the job. False for a wait's default"),
-  })
-  .meta({ id: 'StepResult' });
+export const StepResultDocument = component('StepResult', {
+  job_id: z.string(),
+  name: z.string(),
+  result: nullableString.describe(
+    'JSON, masked and cut after 2,000 characters. Null if none is stored, and with celeriac_hide_arguments',
+  ),
+  received: z.boolean().describe("True for a value that was sent to the job. False for a wait's default"),
+});
 
-export const LogDocument = z
-  .object({
-    job_id: z.string(),
-    logs: z.array(z.looseObject({ timestamp: nullableString, level: nullableString, message: z.string() })),
-  })
-  .meta({ id: 'JobLogs' });
+export const LogDocument = component('JobLogs', {
+  job_id: z.string(),
+  logs: z.array(z.looseObject({ timestamp: nullableString, level: nullableString, message: z.string() })),
+});
 
 export const ProblemDocument = z
   .looseObject({
@@ -230,14 +218,8 @@ const WaitsFor = z.discriminatedUnion('kind', [
       .enum(['python', 'other'])
       .optional()
       .describe('With consumer: the queue has workers, but the task needs a Python worker, or any other that has it'),
-    is_unreadable: z
-      .literal(true)
-      .optional()
-      .describe('With consumer: the task needs a Python worker because celeriac cannot read its arguments'),
-    is_unconfirmed: z
-      .literal(true)
-      .optional()
-      .describe('With slot: no other reason was found, but the workers have not confirmed that they are full'),
+    is_unreadable: flag('With consumer: the task needs a Python worker because celeriac cannot read its arguments'),
+    is_unconfirmed: flag('With slot: no other reason was found, but the workers have not confirmed that they are full'),
   }),
   z.object({ kind: z.literal('time'), until: time }),
   z.object({ kind: z.literal('turn'), key: nullableString }),
@@ -259,10 +241,7 @@ const WaitsFor = z.discriminatedUnion('kind', [
     kind: z.literal('unique'),
     key: z.string(),
     holder: nullableString,
-    is_joined: z
-      .literal(true)
-      .optional()
-      .describe('It waits for the outcome of holder, which may have released the key'),
+    is_joined: flag('It waits for the outcome of holder, which may have released the key'),
   }),
   z.object({ kind: z.literal('task'), task_id: z.string() }),
   z.object({
@@ -280,102 +259,90 @@ const counts = z
   )
   .describe('The numbers in the sentence: what each counts, its index, and its task ids, group id or queue');
 
-const Blocker = z
-  .object({
-    task_id: z.string(),
-    task_name: nullableString,
-    place: z.enum(TASK_PLACES),
-    state: state.nullable(),
-    is_job: z.boolean(),
-    restarted_as: z.string().optional(),
-    actions: taskActions,
-  })
-  .meta({ id: 'Blocker' });
+const Blocker = component('Blocker', {
+  task_id: z.string(),
+  task_name: nullableString,
+  place: z.enum(TASK_PLACES),
+  state: state.nullable(),
+  is_job: z.boolean(),
+  restarted_as: z.string().optional(),
+  actions: taskActions,
+});
 
-export const WhereaboutsDocument = z
-  .object({
-    task_id: z.string(),
-    task_name: nullableString,
-    scope,
-    place: z.enum(TASK_PLACES),
-    summary: z.string().describe('Where the task is and what it waits for, in a sentence'),
-    counts,
-    advice: nullableString.describe('What you can do'),
-    state: nullableString.describe("Celery's state in the result backend; PENDING if nothing is stored"),
-    task_state: state.nullable().describe('The state according to all sources; null if none knows the task'),
-    note,
-    reason: nullableString.describe('The meaning of note as a code, such as purged or worker-died'),
-    exception: nullableString,
-    queue: nullableString,
-    ahead: z.int().nullable().describe('Messages before it in its queue, or in the wait list of its limit'),
-    consumers: z.array(z.string()).nullable().describe('The workers that consume its queue'),
-    worker: z.object({ name: z.string(), is_alive: z.boolean().nullable() }).nullable(),
-    waits_for: WaitsFor.nullable(),
-    blocked_by: Blocker.optional().describe(
-      'If the task was not sent: the earlier task of its workflow that is unfinished, or whose failure it has inherited',
-    ),
-    waiting_steps: waitingSteps.optional().describe('If the task is suspended, the first 100 of its steps that wait'),
-    will_be_discarded: z.enum(['revoked', 'expired']).nullable(),
-    dead_letter: z.object({ id: z.string(), reason: z.string() }).nullable(),
-    resumed_as: nullableString,
-    restarted_as: z.string().optional(),
-    is_job: z
-      .literal(true)
-      .optional()
-      .describe('With actions=true: set for a job. GET /jobs/{id} has its other actions'),
-    actions: taskActions,
-    warnings: z
-      .array(z.string())
-      .optional()
-      .describe('With actions=true: why the task cannot run again or should not, or how its workflow can go on'),
-    gave_up: z
-      .array(z.object({ place: z.enum(PLACES), queue: nullableString, looked: z.int() }))
-      .describe('Where the search stopped before the end'),
-  })
-  .meta({ id: 'Whereabouts' });
+export const WhereaboutsDocument = component('Whereabouts', {
+  task_id: z.string(),
+  task_name: nullableString,
+  scope,
+  place: z.enum(TASK_PLACES),
+  summary: z.string().describe('Where the task is and what it waits for, in a sentence'),
+  counts,
+  advice: nullableString.describe('What you can do'),
+  state: nullableString.describe("Celery's state in the result backend; PENDING if nothing is stored"),
+  task_state: state.nullable().describe('The state according to all sources; null if none knows the task'),
+  note,
+  reason: nullableString.describe('The meaning of note as a code, such as purged or worker-died'),
+  exception: nullableString,
+  queue: nullableString,
+  ahead: z.int().nullable().describe('Messages before it in its queue, or in the wait list of its limit'),
+  consumers: z.array(z.string()).nullable().describe('The workers that consume its queue'),
+  worker: z.object({ name: z.string(), is_alive: z.boolean().nullable() }).nullable(),
+  waits_for: WaitsFor.nullable(),
+  blocked_by: Blocker.optional().describe(
+    'If the task was not sent: the earlier task of its workflow that is unfinished, or whose failure it has inherited',
+  ),
+  waiting_steps: waitingSteps.optional().describe('If the task is suspended, the first 100 of its steps that wait'),
+  will_be_discarded: z.enum(['revoked', 'expired']).nullable(),
+  dead_letter: z.object({ id: z.string(), reason: z.string() }).nullable(),
+  resumed_as: nullableString,
+  restarted_as: z.string().optional(),
+  is_job: flag('With actions=true: set for a job. GET /jobs/{id} has its other actions'),
+  actions: taskActions,
+  warnings: z
+    .array(z.string())
+    .optional()
+    .describe('With actions=true: why the task cannot run again or should not, or how its workflow can go on'),
+  gave_up: z
+    .array(z.object({ place: z.enum(PLACES), queue: nullableString, looked: z.int() }))
+    .describe('Where the search stopped before the end'),
+});
 
 const Unknowns = z
   .array(z.object({ text: z.string(), counts: counts.optional(), setting: nullableString }))
   .describe('What no source knows, and the setting that would provide it');
 
-export const WorkflowDocument = z
-  .object({
-    summary: z.string().describe('What the workflow waits for, in a sentence'),
-    counts,
-    tasks: z.array(
-      z.object({
-        id: z.string(),
-        name: nullableString,
-        state: state.nullable().describe('Null if it was not sent, or no source knows it'),
-        is_sent: z.boolean(),
-        after: z.array(z.string()).describe('The ids of the tasks directly before it'),
-        group_id: nullableString,
-        worker: nullableString,
-        queue: nullableString,
-        exception: nullableString,
-        note,
-        is_blocking: z.boolean().describe('It has not succeeded, and waits for no other task'),
-        has_failed_chord: z.boolean().describe('Its first run was lost, and its chord has counted that as a failure'),
-      }),
-    ),
-    chords: z.array(
-      z.object({
-        group_id: z.string(),
-        body_id: nullableString,
-        size: z.int().nullable().describe('Null if the result backend does not count the parts, or no longer does'),
-        finished: z.int().nullable(),
-        unidentified: z.int().describe('Parts that no source names'),
-      }),
-    ),
-    unknowns: Unknowns,
-    is_truncated: z.boolean().describe('There are more tasks. Those that have succeeded are left out first'),
-  })
-  .meta({ id: 'Workflow' });
+export const WorkflowDocument = component('Workflow', {
+  summary: z.string().describe('What the workflow waits for, in a sentence'),
+  counts,
+  tasks: z.array(
+    z.object({
+      id: z.string(),
+      name: nullableString,
+      state: state.nullable().describe('Null if it was not sent, or no source knows it'),
+      is_sent: z.boolean(),
+      after: z.array(z.string()).describe('The ids of the tasks directly before it'),
+      group_id: nullableString,
+      worker: nullableString,
+      queue: nullableString,
+      exception: nullableString,
+      note,
+      is_blocking: z.boolean().describe('It has not succeeded, and waits for no other task'),
+      has_failed_chord: z.boolean().describe('Its first run was lost, and its chord has counted that as a failure'),
+    }),
+  ),
+  chords: z.array(
+    z.object({
+      group_id: z.string(),
+      body_id: nullableString,
+      size: z.int().nullable().describe('Null if the result backend does not count the parts, or no longer does'),
+      finished: z.int().nullable(),
+      unidentified: z.int().describe('Parts that no source names'),
+    }),
+  ),
+  unknowns: Unknowns,
+  is_truncated: z.boolean().describe('There are more tasks. Those that have succeeded are left out first'),
+});
 
-const isFailedJob = z
-  .literal(true)
-  .optional()
-  .describe('Set for a failed or lost job, which is resumed instead of rerun');
+const isFailedJob = flag('Set for a failed or lost job, which is resumed instead of rerun');
 
 export const DepartedWorkerList = z.object({
   workers: z.array(
@@ -420,40 +387,38 @@ export const CallerDocument = z.object({ user: z.string(), role: z.enum(['admin'
 
 export const ActionResult = z.object({ message: z.string().describe('Human-readable description of the outcome') });
 
-export const PastTask = z
-  .object({
-    id: z.string(),
-    name: stringOrAbsent,
-    state,
-    note: orElse(null, note),
-    time: from('atMs', time),
-    queue: stringOrAbsent,
-    worker: nullableString,
-    args: stringOrAbsent.describe("Python's repr, with secrets hidden"),
-    kwargs: stringOrAbsent,
-    scope,
-    result: stringOrAbsent,
-    exception: stringOrAbsent,
-    traceback: stringOrAbsent.describe('Null in lists'),
-    runtime: orElse(null, z.number().nullable()),
-    retries: orElse(0, z.number()),
-    eta: stringOrAbsent,
-    root_id: z.string(),
-    parent_id: stringOrAbsent,
-    is_job: isFailedJob,
-    actions: taskActions,
-    steps: z.array(
-      z.object({
-        state,
-        time: from('atMs', time),
-        worker: z.string(),
-        exception: stringOrAbsent,
-        is_derived: orElse(false, z.boolean()).describe('No event has reported this step'),
-        former_name: stringOrAbsent.describe('The name at this step, if the task has replaced itself since'),
-      }),
-    ),
-  })
-  .meta({ id: 'PastTask' });
+export const PastTask = component('PastTask', {
+  id: z.string(),
+  name: stringOrAbsent,
+  state,
+  note: orElse(null, note),
+  time: from('atMs', time),
+  queue: stringOrAbsent,
+  worker: nullableString,
+  args: stringOrAbsent.describe("Python's repr, with secrets hidden"),
+  kwargs: stringOrAbsent,
+  scope,
+  result: stringOrAbsent,
+  exception: stringOrAbsent,
+  traceback: stringOrAbsent.describe('Null in lists'),
+  runtime: orElse(null, z.number().nullable()),
+  retries: orElse(0, z.number()),
+  eta: stringOrAbsent,
+  root_id: z.string(),
+  parent_id: stringOrAbsent,
+  is_job: isFailedJob,
+  actions: taskActions,
+  steps: z.array(
+    z.object({
+      state,
+      time: from('atMs', time),
+      worker: z.string(),
+      exception: stringOrAbsent,
+      is_derived: orElse(false, z.boolean()).describe('No event has reported this step'),
+      former_name: stringOrAbsent.describe('The name at this step, if the task has replaced itself since'),
+    }),
+  ),
+});
 
 const Gap = z.object({
   from: from('fromMs', time),
@@ -461,26 +426,24 @@ const Gap = z.object({
   reason: z.enum(['no-recorder', 'disconnected', 'fell-behind']),
 });
 
-export const Coverage = z
-  .object({
-    is_recording: z.boolean(),
-    since: from('sinceMs', time.nullable()).describe(
-      'How far back the data of this response reaches; null if nothing was recorded',
-    ),
-    failures_since: from('failuresSinceMs', time.nullable()).describe(
-      'The oldest failure that is kept. Successes do not push failures out',
-    ),
-    gaps: z.array(Gap),
-    missing: z.array(
-      z.object({
-        what: z.enum(['recorder', 'events', 'older', 'queue', 'wait', 'name', 'rare-names']),
-        count: z.int().nullable().describe('How many tasks it concerns'),
-        setting: nullableString.describe('The setting that provides it'),
-        text: z.string().describe('What is missing and how to get it, in full sentences'),
-      }),
-    ),
-  })
-  .meta({ id: 'Coverage' });
+export const Coverage = component('Coverage', {
+  is_recording: z.boolean(),
+  since: from('sinceMs', time.nullable()).describe(
+    'How far back the data of this response reaches; null if nothing was recorded',
+  ),
+  failures_since: from('failuresSinceMs', time.nullable()).describe(
+    'The oldest failure that is kept. Successes do not push failures out',
+  ),
+  gaps: z.array(Gap),
+  missing: z.array(
+    z.object({
+      what: z.enum(['recorder', 'events', 'older', 'queue', 'wait', 'name', 'rare-names']),
+      count: z.int().nullable().describe('How many tasks it concerns'),
+      setting: nullableString.describe('The setting that provides it'),
+      text: z.string().describe('What is missing and how to get it, in full sentences'),
+    }),
+  ),
+});
 
 const failedJobs = z.int().optional().describe('The number of failed jobs among these tasks, if there are any');
 
@@ -560,18 +523,16 @@ export const Suggestions = z.object({
   is_truncated: z.boolean(),
 });
 
-const Figures = z
-  .object({
-    count: z.int().describe('succeeded + failed'),
-    succeeded: z.int(),
-    failed: z.int(),
-    retried: z.int(),
-    failure_rate: z.number().nullable().describe('failed / count'),
-    p50: z.number().nullable().describe('Median seconds of successful runs'),
-    p95: z.number().nullable(),
-    wait: z.number().nullable().describe('Mean seconds from sending to the start, of the tasks for which it is known'),
-  })
-  .meta({ id: 'Figures' });
+const Figures = component('Figures', {
+  count: z.int().describe('succeeded + failed'),
+  succeeded: z.int(),
+  failed: z.int(),
+  retried: z.int(),
+  failure_rate: z.number().nullable().describe('failed / count'),
+  p50: z.number().nullable().describe('Median seconds of successful runs'),
+  p95: z.number().nullable(),
+  wait: z.number().nullable().describe('Mean seconds from sending to the start, of the tasks for which it is known'),
+});
 
 export const TaskStatistics = z.object({
   period: z.enum(PERIODS),
@@ -655,33 +616,31 @@ const Queue = z.object({
   paused_since: time.nullable(),
 });
 
-const WaitingTask = z
-  .object({
-    id: nullableString,
-    name: nullableString,
-    queue: z.string(),
-    state: z.enum(WAITING_STATES).describe('reserved: taken by a worker, but not started'),
-    args: nullableString.describe("Python's repr, with secrets hidden. Null if it is hidden or the sender gave none"),
-    kwargs: nullableString,
-    scope,
-    is_truncated: z.boolean().describe('args or kwargs shows only a part of the arguments'),
-    eta: time.nullable(),
-    sent_at: time.nullable().describe('Null for messages from Python'),
-    retries: z.int(),
-    ahead: z.int().nullable().describe('For a queued task, the messages before it'),
-    is_in_worker: z.boolean().describe('A worker keeps it in memory, as Python workers do until the ETA'),
-    worker: nullableString.describe('That worker, if it is known'),
-    is_worker_lost: z
-      .boolean()
-      .describe('That worker is known to be dead. Another one will return the task to its queue'),
-    is_revoked: z.boolean().describe('A revoked task is listed until a worker discards it'),
-    is_expired: z.boolean().describe('An expired task is listed until a worker discards it'),
-    waiting_steps: waitingSteps
-      .optional()
-      .describe('If a scheduled task is suspended, the first 100 of its steps that wait. Empty once it is due'),
-    can_start: z.boolean().describe('It waits in Redis for its ETA, and can be started now'),
-  })
-  .meta({ id: 'WaitingTask' });
+const WaitingTask = component('WaitingTask', {
+  id: nullableString,
+  name: nullableString,
+  queue: z.string(),
+  state: z.enum(WAITING_STATES).describe('reserved: taken by a worker, but not started'),
+  args: nullableString.describe("Python's repr, with secrets hidden. Null if it is hidden or the sender gave none"),
+  kwargs: nullableString,
+  scope,
+  is_truncated: z.boolean().describe('args or kwargs shows only a part of the arguments'),
+  eta: time.nullable(),
+  sent_at: time.nullable().describe('Null for messages from Python'),
+  retries: z.int(),
+  ahead: z.int().nullable().describe('For a queued task, the messages before it'),
+  is_in_worker: z.boolean().describe('A worker keeps it in memory, as Python workers do until the ETA'),
+  worker: nullableString.describe('That worker, if it is known'),
+  is_worker_lost: z
+    .boolean()
+    .describe('That worker is known to be dead. Another one will return the task to its queue'),
+  is_revoked: z.boolean().describe('A revoked task is listed until a worker discards it'),
+  is_expired: z.boolean().describe('An expired task is listed until a worker discards it'),
+  waiting_steps: waitingSteps
+    .optional()
+    .describe('If a scheduled task is suspended, the first 100 of its steps that wait. Empty once it is due'),
+  can_start: z.boolean().describe('It waits in Redis for its ETA, and can be started now'),
+});
 
 export const WaitingTaskList = z.object({
   tasks: z.array(WaitingTask),

@@ -19,7 +19,6 @@ const Ids = z.strictObject({
 export const DEAD_LETTER_OPERATIONS = [
   operation({
     id: 'listDeadLetters',
-    method: 'get',
     path: '/dead-letters',
     summary: 'List dead letters, the latest first',
     input: z.strictObject({

@@ -31,7 +31,6 @@ const TaskSelection = z.strictObject({
 export const HISTORY_OPERATIONS = [
   operation({
     id: 'listPastTasks',
-    method: 'get',
     path: '/history/tasks',
     summary: 'List past tasks, the latest first',
     input: Filter.extend({
@@ -59,7 +58,6 @@ export const HISTORY_OPERATIONS = [
   }),
   operation({
     id: 'getPastTask',
-    method: 'get',
     path: '/history/tasks/{id}',
     summary: 'Get a past task, with the other tasks of its canvas',
     input: NoInput,

@@ -9,7 +9,6 @@ import { action, NoInput, operation } from './operation.ts';
 export const INCIDENT_OPERATIONS = [
   operation({
     id: 'getWorkflow',
-    method: 'get',
     path: '/tasks/{id}/workflow',
     summary: 'Get the tasks of a workflow, and what blocks it',
     subject: 'searching for a task',
@@ -22,7 +21,6 @@ export const INCIDENT_OPERATIONS = [
   }),
   operation({
     id: 'listDepartedWorkers',
-    method: 'get',
     path: '/history/workers',
     summary: 'List the workers that have died or shut down, with the tasks that they had not finished',
     input: NoInput,
@@ -31,7 +29,6 @@ export const INCIDENT_OPERATIONS = [
   }),
   operation({
     id: 'listReceivedTasks',
-    method: 'get',
     path: '/history/workers/{id}/tasks',
     summary: 'List all tasks that a worker had received before it left, the unfinished ones first',
     input: z.strictObject({

@@ -20,7 +20,6 @@ type StepQuery = z.output<typeof StepQuery>;
 export const JOB_STEP_OPERATIONS = [
   operation({
     id: 'getJobLinks',
-    method: 'get',
     path: '/jobs/{id}/links',
     summary: "Get the parent of a job, and those of its steps' calls that are jobs",
     access: 'owner',
@@ -30,7 +29,6 @@ export const JOB_STEP_OPERATIONS = [
   }),
   operation({
     id: 'getStepError',
-    method: 'get',
     path: '/jobs/{id}/step-error',
     summary: 'Get the error and traceback of the task with which a step has failed',
     access: 'owner',
@@ -41,7 +39,6 @@ export const JOB_STEP_OPERATIONS = [
   }),
   operation({
     id: 'getStepResult',
-    method: 'get',
     path: '/jobs/{id}/step-result',
     summary: "Get a step's result, or the value that was sent to it, as a shortened text with its secrets masked",
     access: 'admins',

@@ -9,12 +9,12 @@ import { permitHolders } from '../../../features/admission/limits/holders.ts';
 import { inspectLimits, MAX_KEYS, type LimitStats } from '../../../features/admission/limits/inspect-limits.ts';
 import { isPartOf, type KeyMask } from '../../../features/admission/limits/limit-config.ts';
 import { parseLimitConfig } from '../../../features/admission/limits/options.ts';
-import { isObjectNotArray } from '../../../util/values/objects.ts';
+import { isObjectNotArray, objectOrEmpty } from '../../../util/values/objects.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import * as documents from '../documents.ts';
 import type { Source } from '../to-document.ts';
 import { action, NoInput, operation } from './operation.ts';
-import { broadcast, fieldsOf, type Fields } from './replies.ts';
+import { broadcast, type Fields } from './replies.ts';
 
 const MAX_HOLDERS = 1000;
 
@@ -29,15 +29,16 @@ const LimitChange = z.strictObject({
 export const LIMIT_OPERATIONS = [
   operation({
     id: 'listLimits',
-    method: 'get',
     path: '/cluster/limits',
     summary: 'List the limits across all workers, with the running and waiting tasks per key',
     input: NoInput,
     output: documents.LimitList,
     async handle({ app }) {
       // Only the workers know which limits are still in their code. But each counts only its own queues.
-      const reports = [...(await broadcast(app, 'limits')).values()].flatMap((each) => Object.entries(fieldsOf(each)));
-      const names = new Set(reports.filter(([, report]) => 'running' in fieldsOf(report)).map(([name]) => name));
+      const reports = [...(await broadcast(app, 'limits')).values()].flatMap((each) =>
+        Object.entries(objectOrEmpty(each)),
+      );
+      const names = new Set(reports.filter(([, report]) => 'running' in objectOrEmpty(report)).map(([name]) => name));
       const { keys } = brokerSettings(app.config, 'read');
       const queues = new Set((await readMembers(app.broker, keys)).flatMap((member) => member.queues));
       const mask = keyMaskOf(app.config, app.registry);
@@ -50,7 +51,6 @@ export const LIMIT_OPERATIONS = [
   }),
   operation({
     id: 'listPermitHolders',
-    method: 'get',
     path: '/cluster/limits/{id}/holders',
     summary: `List the tasks that have the permits of a limit, at most ${MAX_HOLDERS}`,
     input: z.strictObject({

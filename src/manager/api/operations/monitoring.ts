@@ -8,13 +8,12 @@ import { operation } from './operation.ts';
 import { Reply } from './reply.ts';
 
 const MASK = '***';
-const HEALTH_CHECK = { method: 'get', access: 'public', needsRedis: false, output: HealthDocument } as const;
+const HEALTH_CHECK = { access: 'public', needsRedis: false, output: HealthDocument } as const;
 const HEALTH_RESPONSES = { 200: 'Healthy', 429: 'Not sent: health checks are not limited' };
 
 export const MONITORING_OPERATIONS = [
   operation({
     id: 'getMetrics',
-    method: 'get',
     path: '/metrics',
     summary: 'Get metrics for Prometheus',
     subject: 'reading metrics',

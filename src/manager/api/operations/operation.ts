@@ -89,10 +89,11 @@ interface OperationDocs {
 
 type Result<Body> = Body | Reply<Body> | Stream | null;
 
+/** Defines a route. As with `fetch`, its method is GET unless it names another. */
 export function operation<Input extends z.ZodObject, Output extends z.ZodType, Callers extends Access = 'admins'>(
-  declared: Operation<Input, Output, Callers>,
+  declared: Omit<Operation<Input, Output, Callers>, 'method'> & Partial<Pick<Operation, 'method'>>,
 ): Operation {
-  return declared;
+  return { method: 'get', ...declared };
 }
 
 interface Action<Input extends z.ZodObject> extends Omit<Operation<Input>, 'method' | 'access' | 'output' | 'handle'> {

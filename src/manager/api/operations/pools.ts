@@ -3,12 +3,13 @@ import { z } from 'zod';
 import type { Celeriac } from '../../../app/app.ts';
 import { InputError } from '../../../errors.ts';
 import { pause } from '../../../util/async/sleep.ts';
+import { objectOrEmpty } from '../../../util/values/objects.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import type * as documents from '../documents.ts';
 import type { Source } from '../to-document.ts';
 import { httpError } from '../problem.ts';
 import { action } from './operation.ts';
-import { fieldsOf, numberOrNull, requestFrom, type Fields } from './replies.ts';
+import { numberOrNull, requestFrom, type Fields } from './replies.ts';
 
 type Pool = Pick<Source<typeof documents.Worker>, 'pool' | 'concurrency' | 'poolSize' | 'autoscale' | 'canResize'>;
 
@@ -46,13 +47,13 @@ export const RESIZE_POOL = action({
 });
 
 export function poolOf(stats: unknown): Pool {
-  const { pool, autoscaler, celeriac } = fieldsOf(stats);
-  const { implementation, processes, 'max-concurrency': limit } = fieldsOf(pool);
+  const { pool, autoscaler, celeriac } = objectOrEmpty(stats);
+  const { implementation, processes, 'max-concurrency': limit } = objectOrEmpty(pool);
   const name = textOrNull(implementation);
   // Python's prefork pool keeps reporting its initial size as `max-concurrency`, so count its processes instead.
   const isPythonPrefork = celeriac === undefined && name?.includes('prefork') === true && Array.isArray(processes);
-  const poolSize = isPythonPrefork ? processes.length : numberOrNull(fieldsOf(celeriac)['pool_size']);
-  const [min, max] = [numberOrNull(fieldsOf(autoscaler)['min']), numberOrNull(fieldsOf(autoscaler)['max'])];
+  const poolSize = isPythonPrefork ? processes.length : numberOrNull(objectOrEmpty(celeriac)['pool_size']);
+  const [min, max] = [numberOrNull(objectOrEmpty(autoscaler)['min']), numberOrNull(objectOrEmpty(autoscaler)['max'])];
   const autoscale = min === null || max === null ? null : { min, max };
   return {
     pool: name,
@@ -104,6 +105,6 @@ async function changeSize(app: Celeriac, node: string, pool: Pool, input: z.outp
 async function command(app: Celeriac, node: string, name: string, args: Fields): Promise<void> {
   const reply = await requestFrom(app, node, name, args);
   if (reply === undefined) throw httpError(409, `${node} did not confirm the change: check its pool before you retry`);
-  const { ok, error } = fieldsOf(reply);
+  const { ok, error } = objectOrEmpty(reply);
   if (ok === undefined) throw httpError(409, `${node} refused the change, or made only a part of it: ${String(error)}`);
 }

@@ -8,7 +8,6 @@ import { CONFIRM_TIMEOUT, INSPECT_TIMEOUT } from './replies.ts';
 export const QUEUE_OPERATIONS = [
   operation({
     id: 'describeQueues',
-    method: 'get',
     path: '/cluster/queues',
     summary: 'List queues, with their message counts by state',
     input: NoInput,
@@ -41,7 +40,6 @@ export const QUEUE_OPERATIONS = [
   ),
   operation({
     id: 'checkPurge',
-    method: 'get',
     path: '/cluster/queues/{id}/purge',
     summary: 'Check whether a purge would delete messages that are due later',
     input: NoInput,

@@ -2,7 +2,7 @@
 import type { Celeriac } from '../../../app/app.ts';
 import type { BroadcastOptions } from '../../../client/control/mailbox.ts';
 import { mergeReplies } from '../../../client/control/merge-replies.ts';
-import { isObjectNotArray } from '../../../util/values/objects.ts';
+import { objectOrEmpty } from '../../../util/values/objects.ts';
 
 /** Seconds to wait for workers to reply to an inspect command. */
 export const INSPECT_TIMEOUT = 1;
@@ -35,7 +35,6 @@ export async function broadcastToProcesses(app: Celeriac, command: string): Prom
   return byNode;
 }
 
-export const fieldsOf = (value: unknown): Fields => (isObjectNotArray(value) ? value : {});
-export const itemsOf = (value: unknown): Fields[] => (Array.isArray(value) ? value.map(fieldsOf) : []);
+export const itemsOf = (value: unknown): Fields[] => (Array.isArray(value) ? value.map(objectOrEmpty) : []);
 export const numberOrNull = (value: unknown): number | null =>
   typeof value === 'number' && Number.isFinite(value) ? value : null;

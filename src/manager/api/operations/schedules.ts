@@ -13,7 +13,6 @@ import { action, NoInput, operation } from './operation.ts';
 export const SCHEDULE_OPERATIONS = [
   operation({
     id: 'listSchedules',
-    method: 'get',
     path: '/schedules',
     summary: 'List periodic tasks, with their last and next run, and tell whether a beat is running',
     input: z.strictObject({

@@ -18,7 +18,6 @@ const limit = (byDefault: number, max: number) => z.coerce.number().int().min(1)
 export const STATISTICS_OPERATIONS = [
   operation({
     id: 'listErrorGroups',
-    method: 'get',
     path: '/history/error-groups',
     summary: 'Group failed tasks by the type and origin of their error; the 100 largest groups',
     input: Filter,
@@ -39,7 +38,6 @@ export const STATISTICS_OPERATIONS = [
   }),
   operation({
     id: 'countPastTasks',
-    method: 'get',
     path: '/history/counts',
     summary: 'Count tasks by the minute, and list the gaps in the recording',
     input: z.strictObject({ minutes: limit(60, 1440) }),
@@ -58,7 +56,6 @@ export const STATISTICS_OPERATIONS = [
   }),
   operation({
     id: 'suggestFilters',
-    method: 'get',
     path: '/history/suggestions',
     summary: 'List the task names, queues and workers in the history',
     input: z.strictObject({ search: text.describe('Text to find in the values'), limit: limit(200, 1000) }),
@@ -67,7 +64,6 @@ export const STATISTICS_OPERATIONS = [
   }),
   operation({
     id: 'getTaskStatistics',
-    method: 'get',
     path: '/statistics/tasks',
     summary: 'Get counts, failure rates and run times by task name or queue, for a period and the one before',
     input: z.strictObject({
@@ -89,7 +85,6 @@ export const STATISTICS_OPERATIONS = [
   }),
   operation({
     id: 'getQueueStatistics',
-    method: 'get',
     path: '/statistics/queues',
     summary: 'Get the depth of each queue over time, its rates in and out, and the time until it is empty',
     input: z.strictObject({ period: z.enum(QUEUE_PERIODS).default('1h'), queue: text, limit: limit(50, 500) }),

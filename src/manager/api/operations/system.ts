@@ -9,7 +9,6 @@ import { operation } from './operation.ts';
 export const SYSTEM_OPERATIONS = [
   operation({
     id: 'listTasks',
-    method: 'get',
     path: '/tasks',
     summary: 'List the tasks that workers run',
     access: 'users',
@@ -18,7 +17,6 @@ export const SYSTEM_OPERATIONS = [
   }),
   operation({
     id: 'listQueues',
-    method: 'get',
     path: '/queues',
     summary: 'List queues, with the number of waiting messages',
     access: 'users',
@@ -27,7 +25,6 @@ export const SYSTEM_OPERATIONS = [
   }),
   operation({
     id: 'listWorkers',
-    method: 'get',
     path: '/workers',
     summary: 'List the workers that are online',
     access: 'users',
@@ -36,7 +33,6 @@ export const SYSTEM_OPERATIONS = [
   }),
   operation({
     id: 'explainTask',
-    method: 'get',
     path: '/tasks/{id}/why',
     summary: 'Explain where a task is and what it waits for',
     subject: 'searching for a task',
@@ -54,7 +50,6 @@ export const SYSTEM_OPERATIONS = [
   }),
   operation({
     id: 'getCaller',
-    method: 'get',
     path: '/me',
     summary: "Get the caller's user and role",
     access: 'users',

@@ -17,7 +17,6 @@ const YEAR_SECONDS = 366 * 86_400;
 export const WAITING_OPERATIONS = [
   operation({
     id: 'listWaitingTasks',
-    method: 'get',
     path: '/waiting',
     summary: 'List or search the tasks that wait, in one queue or in all',
     input: z.strictObject({
@@ -45,7 +44,6 @@ export const WAITING_OPERATIONS = [
   }),
   operation({
     id: 'countApprovals',
-    method: 'get',
     path: '/cluster/approvals',
     summary: 'Count the jobs that wait for a value',
     input: NoInput,
@@ -54,7 +52,6 @@ export const WAITING_OPERATIONS = [
   }),
   operation({
     id: 'sampleQueue',
-    method: 'get',
     path: '/cluster/queues/{id}/sample',
     summary: 'Estimate from a sample which tasks fill a queue',
     input: NoInput,
@@ -102,7 +99,6 @@ export const WAITING_OPERATIONS = [
   }),
   operation({
     id: 'listTaskRoutes',
-    method: 'get',
     path: '/cluster/task-routes',
     summary: 'List the known tasks, each with its default queue and the queues in which a worker would run it',
     input: NoInput,

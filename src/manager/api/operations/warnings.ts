@@ -16,7 +16,6 @@ const ADVICE: Partial<Record<Condition['kind'], string>> = {
 export const WARNING_OPERATIONS = [
   operation({
     id: 'listWarnings',
-    method: 'get',
     path: '/cluster/warnings',
     summary: 'List the conditions of Redis, queues, tasks, workers and schedules, and the findings of celeriac doctor',
     input: NoInput,

@@ -4,20 +4,13 @@ import type { Celeriac } from '../../../app/app.ts';
 import { backlogOwner } from '../../../broker/base/keys.ts';
 import type { WorkerProcess } from '../../../features/history/roster.ts';
 import { InputError } from '../../../errors.ts';
+import { objectOrEmpty } from '../../../util/values/objects.ts';
 import * as documents from '../documents.ts';
 import type { Source } from '../to-document.ts';
 import type { EventSenders } from '../event-senders.ts';
 import { action, operation, pluralize } from './operation.ts';
 import { poolOf, RESIZE_POOL } from './pools.ts';
-import {
-  broadcast,
-  broadcastToProcesses,
-  CONFIRM_TIMEOUT,
-  fieldsOf,
-  itemsOf,
-  numberOrNull,
-  requestFrom,
-} from './replies.ts';
+import { broadcast, broadcastToProcesses, CONFIRM_TIMEOUT, itemsOf, numberOrNull, requestFrom } from './replies.ts';
 import { isRecentlyLost } from '../../../operations/history/departed-workers.ts';
 
 type Process = Source<typeof documents.Worker>['processes'][number];
@@ -29,7 +22,6 @@ const MAX_SKEW_MS = 86_400_000;
 export const WORKER_OPERATIONS = [
   operation({
     id: 'describeWorkers',
-    method: 'get',
     path: '/cluster/workers',
     summary: 'List the workers that reply, with their pools, queues and running tasks, and those that are lost',
     input: z.strictObject({
@@ -91,7 +83,7 @@ export const WORKER_OPERATIONS = [
     async handle({ app, eventSenders, input: { workers } }) {
       const options = workers === undefined ? {} : { destination: workers, timeout: CONFIRM_TIMEOUT };
       const replies = await broadcast(app, 'enable_events', {}, options);
-      const confirmed = [...replies.keys()].filter((node) => 'ok' in fieldsOf(replies.get(node)));
+      const confirmed = [...replies.keys()].filter((node) => 'ok' in objectOrEmpty(replies.get(node)));
       for (const node of confirmed) eventSenders.heard(node);
       const missing = (workers ?? [...replies.keys()]).filter((node) => !confirmed.includes(node));
       const done = `${pluralize(confirmed.length, 'worker')} turned task events on, until the next restart.`;
@@ -107,7 +99,7 @@ export const WORKER_OPERATIONS = [
     async handle({ app, id, input: { queue } }) {
       const reply = await requestFrom(app, id, 'cancel_consumer', { queue });
       if (reply === undefined) return null;
-      const { error } = fieldsOf(reply);
+      const { error } = objectOrEmpty(reply);
       if (typeof error === 'string') throw new InputError(`${id} refused to cancel the queue: ${error}`);
       return `${id} no longer consumes ${queue}.`;
     },
@@ -129,12 +121,12 @@ export const WORKER_OPERATIONS = [
  * @param replies - the `stats` of each of these workers
  */
 function sendsEvents(eventSenders: EventSenders, node: string, replies: readonly unknown[]): boolean | null {
-  const reported = replies.map((stats) => fieldsOf(fieldsOf(stats)['celeriac'])['sends_task_events']);
+  const reported = replies.map((stats) => objectOrEmpty(objectOrEmpty(stats)['celeriac'])['sends_task_events']);
   if (reported.includes(false)) return false;
   if (reported.length > 0 && reported.every((each) => each === true)) return true;
   if (replies.length > 1) return null;
   // A worker without heartbeats shows only here that it accepts tasks.
-  if ('total' in fieldsOf(replies[0])) eventSenders.counted(node, acceptedOf(replies[0]));
+  if ('total' in objectOrEmpty(replies[0])) eventSenders.counted(node, acceptedOf(replies[0]));
   return eventSenders.sendsEvents(node);
 }
 
@@ -145,7 +137,7 @@ export async function workersWithoutEvents(app: Celeriac, eventSenders: EventSen
 }
 
 function processOf(name: string, stats: unknown, roster: readonly WorkerProcess[], askedAtMs: number): Process {
-  const [pid, uptime] = [numberOrNull(fieldsOf(stats)['pid']), numberOrNull(fieldsOf(stats)['uptime'])];
+  const [pid, uptime] = [numberOrNull(objectOrEmpty(stats)['pid']), numberOrNull(objectOrEmpty(stats)['uptime'])];
   const { pool, concurrency } = poolOf(stats);
   // The roster has the start on the worker's own clock, like the times of its events. The uptime has whole seconds.
   const known = roster.findLast((each) => each.name === name && each.pid === pid && each.status === 'online');
@@ -170,11 +162,11 @@ function sharedPoolOf(processes: readonly Process[]): ReturnType<typeof poolOf> 
 const commonTo = <T>(values: readonly T[]): T | null => (new Set(values).size === 1 ? (values[0] as T) : null);
 
 function languageOf(stats: unknown): 'node' | 'python' | null {
-  if (!('pool' in fieldsOf(stats))) return null;
-  return 'celeriac' in fieldsOf(stats) ? 'node' : 'python';
+  if (!('pool' in objectOrEmpty(stats))) return null;
+  return 'celeriac' in objectOrEmpty(stats) ? 'node' : 'python';
 }
 
 function acceptedOf(stats: unknown): number {
-  const counts = Object.values(fieldsOf(fieldsOf(stats)['total']));
+  const counts = Object.values(objectOrEmpty(objectOrEmpty(stats)['total']));
   return counts.reduce<number>((sum, count) => sum + (numberOrNull(count) ?? 0), 0);
 }
