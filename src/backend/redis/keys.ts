@@ -87,3 +87,14 @@ export class ResultKeys {
     ];
   }
 }
+
+type TransportOptions = Readonly<Record<string, unknown>>;
+
+export function keyprefixIn({ global_keyprefix: prefix }: TransportOptions = {}): string {
+  return typeof prefix === 'string' ? prefix : '';
+}
+
+/** Returns the `global_keyprefix` of the results, or else of the broker. Either one sets an app apart from others. */
+export function globalPrefixOf(results?: TransportOptions, broker?: TransportOptions): string {
+  return new ResultKeys(keyprefixIn(results)).prefix || keyprefixIn(broker);
+}

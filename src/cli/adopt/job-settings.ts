@@ -1,7 +1,7 @@
 /** Adds the settings of jobs. They are not part of the Python app, so `--check` does not compare them. */
+import { globalPrefixOf } from '../../backend/redis/keys.ts';
 import type { Options } from '../../config/kinds.ts';
 import { environmentVariable, type SettingName } from '../../config/table.ts';
-import { globalPrefixOf } from '../../features/jobs/store/format/job-prefix.ts';
 import { CHECKPOINT_KEYWORDS } from '../../protocol/job-message.ts';
 import type { Adoption } from './settings.ts';
 

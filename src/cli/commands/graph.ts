@@ -8,13 +8,13 @@ import { Command, Option } from 'commander';
 import { readFileSync } from 'node:fs';
 import { signature } from '../../canvas/canvas.ts';
 import { canvasGraph, canvasTree } from '../../canvas/graph.ts';
-import { decodeText } from '../../config/read-text.ts';
+import { readText } from '../../config/read-text.ts';
 import { printable } from '../../log/celery-log-lines.ts';
 import { loads } from '../../protocol/serializers/json.ts';
 import { resultGraph } from '../../results/graph.ts';
 import { treeLines, type Graph, type TreeNode } from '../../util/values/graph.ts';
 import { loadCommandApp } from '../base/app-option.ts';
-import { CommandError, EX_FAILURE } from '../base/exit-codes.ts';
+import { EX_FAILURE } from '../base/exit-codes.ts';
 import { fileError } from '../base/file-error.ts';
 import { print } from '../base/printing.ts';
 
@@ -70,12 +70,7 @@ function readInput(file: string): string {
   } catch (cause) {
     throw fileError(EX_FAILURE, `cannot read ${file}`, cause);
   }
-  const text = decodeText(bytes);
-  if (typeof text === 'string') return text;
-  throw new CommandError(
-    EX_FAILURE,
-    `Error: ${file}, line ${text.invalidLine}: this is not valid UTF-8; save the file as UTF-8`,
-  );
+  return readText(file, bytes);
 }
 
 function formatOption(): Option {

@@ -2,7 +2,7 @@
  * Runs all checks of `celeriac doctor`. The checks run in dependency order, so a check is skipped if its prerequisite
  * fails.
  */
-import { ResultKeys } from '../../backend/redis/keys.ts';
+import { keyprefixIn, ResultKeys } from '../../backend/redis/keys.ts';
 import { resultTarget } from '../../backend/open.ts';
 import { redbeatSettings } from '../../beat/redbeat/settings.ts';
 import { explainError } from '../../broker/base/error-hints.ts';
@@ -93,8 +93,7 @@ export async function examineSetup(app: Celeriac, replyTimeoutSeconds: number, r
           const serverIssues = isSameServer ? [] : serverFindings(facts);
           if (facts.info.role === 'replica') return serverIssues;
           if (!isSameServer) reached?.servers.push(await readResultServer(redis, config));
-          const prefix = config.resultBackendTransportOptions['global_keyprefix'];
-          const keys = new ResultKeys(typeof prefix === 'string' ? prefix : '');
+          const keys = new ResultKeys(keyprefixIn(config.resultBackendTransportOptions));
           const permissionIssues = await resultPermissionFindings(redis, keys);
           if (isSameServer || permissionIssues.length > 0) return [...serverIssues, ...permissionIssues];
           return [...serverIssues, ...(await undeclaredKeyFindings(redis, keys.task('doctor')))];

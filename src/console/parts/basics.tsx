@@ -79,30 +79,15 @@ export function Loaded<T>({
   );
 }
 
-const TONES: Readonly<Record<string, string>> = {
-  success: 'good',
-  completed: 'good',
-  enabled: 'good',
-  failure: 'bad',
-  failed: 'bad',
-  lost: 'bad',
-  overdue: 'bad',
-  critical: 'bad',
-  stalled: 'bad',
-  'no consumer': 'bad',
-  warning: 'warn',
-  unknown: 'warn',
-  silent: 'warn',
-  retry: 'warn',
-  pausing: 'warn',
-  paused: 'warn',
-  waiting: 'warn',
-  rejected: 'warn',
-  started: 'busy',
-  running: 'busy',
-};
+const STATES_BY_TONE = Object.entries({
+  good: ['success', 'completed', 'enabled'],
+  bad: ['failure', 'failed', 'lost', 'overdue', 'critical', 'stalled', 'no consumer'],
+  warn: ['warning', 'unknown', 'silent', 'retry', 'pausing', 'paused', 'waiting', 'rejected'],
+  busy: ['started', 'running'],
+});
 
-export const toneOf = (state: string): string => TONES[state.toLowerCase()] ?? 'quiet';
+export const toneOf = (state: string): string =>
+  STATES_BY_TONE.find(([, states]) => states.includes(state.toLowerCase()))?.[0] ?? 'quiet';
 
 export const State = ({ of, isQuiet = false }: { of: string; isQuiet?: boolean }) => (
   <span class={`state ${isQuiet ? 'quiet' : toneOf(of)}`}>{of.toLowerCase()}</span>

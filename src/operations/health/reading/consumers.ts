@@ -5,15 +5,14 @@ import { registeredNames } from '../../../client/control/registered-names.ts';
 import { MAX_NAME_LENGTH } from '../../../features/history/changes.ts';
 import { idString } from '../../../protocol/typed-ids.ts';
 import { cutText } from '../../../util/values/cut-text.ts';
-import { isObjectNotArray } from '../../../util/values/objects.ts';
+import { objectOrEmpty } from '../../../util/values/objects.ts';
 import { textOrNull } from '../../../util/values/text-or-null.ts';
 import type { Fleet } from '../../base/fleet.ts';
 import type { Consumer, SlotHolder } from '../symptoms.ts';
 
 export type ConsumerReplies = Readonly<Record<'registered' | 'stats' | 'active', ReadonlyMap<string, unknown>>>;
 
-const fieldsOf = (value: unknown): Readonly<Record<string, unknown>> => (isObjectNotArray(value) ? value : {});
-const routeOf = (task: unknown): unknown => fieldsOf(fieldsOf(task)['delivery_info'])['routing_key'];
+const routeOf = (task: unknown): unknown => objectOrEmpty(objectOrEmpty(task)['delivery_info'])['routing_key'];
 
 export async function askConsumers(fleet: Fleet, names: readonly string[]): Promise<ConsumerReplies> {
   const reachable = names.filter((name) => fleet.hasMailbox(name));
@@ -51,13 +50,13 @@ export function consumerOf(
   if (obstacle !== undefined) return obstacle === 'token' ? { name, state: 'limited' } : busyWith(active);
   if (/rate_limit=[\d.]*[1-9]/u.test(line)) return { name, state: 'limited' };
   // Python's prefork pool keeps reporting its initial size as `max-concurrency`.
-  const { processes, 'max-concurrency': size } = fieldsOf(fieldsOf(replies.stats.get(name))['pool']);
+  const { processes, 'max-concurrency': size } = objectOrEmpty(objectOrEmpty(replies.stats.get(name))['pool']);
   const slots = Array.isArray(processes) ? processes.length : size;
   if (typeof slots !== 'number' || !Array.isArray(active)) return { name, state: 'unknown' };
   return active.length < slots ? { name, state: 'free' } : busyWith(active);
 }
 
 function holderOf(run: unknown): SlotHolder[] {
-  const [id, task] = [textOrNull(idString(fieldsOf(run)['id'])), textOrNull(fieldsOf(run)['name'])];
+  const [id, task] = [textOrNull(idString(objectOrEmpty(run)['id'])), textOrNull(objectOrEmpty(run)['name'])];
   return id === null || task === null ? [] : [{ id, task: cutText(task, MAX_NAME_LENGTH) }];
 }

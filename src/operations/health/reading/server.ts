@@ -1,5 +1,5 @@
 /** Reads the memory of a Redis server, and whether it accepts writes. */
-import { ResultKeys } from '../../../backend/redis/keys.ts';
+import { keyprefixIn, ResultKeys } from '../../../backend/redis/keys.ts';
 import type { BrokerKeys } from '../../../broker/base/keys.ts';
 import type { Config } from '../../../config/config.ts';
 import { RedisReplyError } from '../../../errors.ts';
@@ -15,8 +15,8 @@ export function readBroker(redis: RedisPort, keys: BrokerKeys): Promise<ServerSy
 }
 
 export function readResultServer(redis: RedisPort, config: Config): Promise<ServerSymptoms> {
-  const prefix = config.resultBackendTransportOptions['global_keyprefix'];
-  return readServer('results', redis, new ResultKeys(typeof prefix === 'string' ? prefix : '').task('celeriac.absent'));
+  const keys = new ResultKeys(keyprefixIn(config.resultBackendTransportOptions));
+  return readServer('results', redis, keys.task('celeriac.absent'));
 }
 
 /** @param absentKey - a key that the user may write, and that never exists */

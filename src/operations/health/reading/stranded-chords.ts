@@ -2,7 +2,7 @@
  * Finds the chords that wait for a call which a Python worker has discarded. That worker neither counts the part nor
  * records its group. So this looks at the chords that were open after such a call, for parts that are nowhere.
  */
-import { ResultKeys } from '../../../backend/redis/keys.ts';
+import { keyprefixIn, ResultKeys } from '../../../backend/redis/keys.ts';
 import { scanKeys } from '../../../broker/places/scan-keys.ts';
 import { escapeGlob } from '../../../util/values/glob.ts';
 import { Fleet } from '../../base/fleet.ts';
@@ -65,8 +65,7 @@ export class StrandedChords {
   async #scan({ backend, config }: OperationsPorts, past: Past, drops: readonly Drop[]): Promise<void> {
     const { redis } = await backend();
     if (redis === null) return;
-    const prefix = config.resultBackendTransportOptions['global_keyprefix'];
-    const keys = new ResultKeys(typeof prefix === 'string' ? prefix : '');
+    const keys = new ResultKeys(keyprefixIn(config.resultBackendTransportOptions));
     const sizes = await scanKeys(redis, `${escapeGlob(keys.groupPrefix)}*.s`);
     // A chord's keys and the call's result get the same TTL whenever they are written, so it shows when that was.
     const latest = drops.at(-1) as Drop;

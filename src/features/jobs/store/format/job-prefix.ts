@@ -3,16 +3,7 @@
  * `global_keyprefix`: that prefix would hide stored jobs and Python's pauses, and the empty one lets staging resume production's jobs.
  */
 import type { ProgressValues } from '../../../../backend/progress.ts';
-import { ResultKeys } from '../../../../backend/redis/keys.ts';
 import { ConfigError } from '../../../../errors.ts';
-
-type Options = Readonly<Record<string, unknown>>;
-
-/** Returns the prefix of the results, or else that of the broker, given their transport options. */
-export function globalPrefixOf(results: Options, broker: Options): string {
-  const prefixIn = ({ global_keyprefix: prefix }: Options): string => (typeof prefix === 'string' ? prefix : '');
-  return new ResultKeys(prefixIn(results)).prefix || prefixIn(broker);
-}
 
 /**
  * @param offered - `JobKeySettings.offeredPrefix`

@@ -15,11 +15,11 @@
  *
  * From a job's start to its end, only its log and its older meta expire (../../upkeep/lifetime.ts).
  */
+import { globalPrefixOf } from '../../../../backend/redis/keys.ts';
 import { brokerSettings, layoutOf } from '../../../../broker/base/settings.ts';
 import { isGiven, type Config } from '../../../../config/config.ts';
 import { inHashSlotOf } from '../../../../redis/base/hash-tag.ts';
 import { clusterPrefixOf, type RedisPort } from '../../../../redis/base/port.ts';
-import { globalPrefixOf } from './job-prefix.ts';
 
 export interface JobKeySettings {
   /** Precedes all keys, also those with a prefix of their own. */
