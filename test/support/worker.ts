@@ -34,3 +34,9 @@ export async function cutOffWorker(open: () => Celeriac, options: Partial<Worker
   onCleanup(() => void worker.stop());
   return worker;
 }
+
+/**
+ * Settings for a test that waits until a busy worker has prefetched a single message. A worker does that only once it knows
+ * that it is alone. If a stall makes its first discovery time out, the next one would otherwise come after 200 seconds.
+ */
+export const QUICK_DISCOVERY = { celeriacNeighbourMemory: 3 };

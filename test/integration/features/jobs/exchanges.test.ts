@@ -26,7 +26,7 @@ import { startLockstep } from '../../../support/lockstep.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
 import { until } from '../../../support/until.ts';
-import { testWorker } from '../../../support/worker.ts';
+import { QUICK_DISCOVERY, testWorker } from '../../../support/worker.ts';
 
 const ID = 'the-job';
 const DAY = 86_400;
@@ -153,7 +153,7 @@ test('a job is registered before a receiver hears of it', async () => {
 async function startBusy(): Promise<{ worker: Worker; runs: string[]; release: () => void }> {
   const [gate, runs] = [Promise.withResolvers(), [] as string[]];
   const release = (): void => gate.resolve(undefined);
-  const worker = await start(({ request }) => (request.id === ID ? runs.push(ID) : gate.promise), {}, 1);
+  const worker = await start(({ request }) => (request.id === ID ? runs.push(ID) : gate.promise), QUICK_DISCOVERY, 1);
   onCleanup(release);
   await send({ taskId: 'other' });
   await until('the slot to be taken', () => worker.state.active.size === 1);

@@ -6,7 +6,7 @@ import type { TaskContext, TaskOptions } from '../../../../src/index.ts';
 import { useRedis } from '../../../support/fixture.ts';
 import { openShop } from '../../../support/shop.ts';
 import { until } from '../../../support/until.ts';
-import { testWorker } from '../../../support/worker.ts';
+import { QUICK_DISCOVERY, testWorker } from '../../../support/worker.ts';
 
 const server = useRedis();
 let url: string;
@@ -27,11 +27,16 @@ async function deploy(
   {
     handler = (_, rows) => rows(),
     meanwhile,
-  }: { handler?: Handler; meanwhile?: (id: string, worker: Worker) => Promise<unknown> } = {},
+    settings = {},
+  }: {
+    settings?: Record<string, unknown>;
+    handler?: Handler;
+    meanwhile?: (id: string, worker: Worker) => Promise<unknown>;
+  } = {},
 ) {
   const stopping = Promise.withResolvers<undefined>();
   const open = (name: string) => {
-    const { app } = openShop(url);
+    const { app } = openShop(url, settings);
     app.job('import', { handOver: true, ...options }, (task, file: string) => {
       const save = (row: number) => (seen.push(`${name}: ${file}${row}`), stopping.promise);
       return handler(task, () => task.each('rows', [1, 2], save));
@@ -62,7 +67,7 @@ test.each([
     const isLimited = () => shop.app.broker.command('EXISTS', 'celeriac:waiting:celery');
     await until('the second call to wait', () => worker.state.reserved.length === 1 || isLimited());
   };
-  const { result, startNext } = await deploy(options, { meanwhile });
+  const { result, startNext } = await deploy(options, { meanwhile, settings: QUICK_DISCOVERY });
   await shop.reaches(result.id, 'pending');
   await startNext();
   await until('both calls have run', () => seen.length === 4);

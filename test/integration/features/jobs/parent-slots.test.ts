@@ -8,7 +8,7 @@ import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
 import { until } from '../../../support/until.ts';
-import { testWorker } from '../../../support/worker.ts';
+import { QUICK_DISCOVERY, testWorker } from '../../../support/worker.ts';
 
 const APP = join(import.meta.dirname, '../../../fixtures/apps/parents.mjs');
 const JOB = { bind: true, job: true } as const;
@@ -16,7 +16,7 @@ const server = useRedis();
 
 function shop() {
   const url = server.freshDb();
-  return { url, app: autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url })) };
+  return { url, app: autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, ...QUICK_DISCOVERY })) };
 }
 
 function stopClock() {
