@@ -13,6 +13,7 @@ import type { JobStep } from '../features/jobs/store/format/journal-fields.ts';
 import type { JobWaiting } from '../features/jobs/store/format/job-waiting.ts';
 import { asText } from '../protocol/values/as-text.ts';
 import { received } from '../protocol/forwarding.ts';
+import { tryOr } from '../util/values/try-or.ts';
 
 /** The error with which a job failed. */
 export interface JobError {
@@ -257,11 +258,7 @@ type Failure = Pick<TaskMeta, 'result' | 'traceback'>;
  * worker died before storing a failure, or if another program wrote the result.
  */
 function exceptionOf(task: Failure | null): ReturnType<typeof readWireException> {
-  try {
-    return task === null ? null : readWireException(task.result);
-  } catch {
-    return null;
-  }
+  return tryOr(() => (task === null ? null : readWireException(task.result)), null);
 }
 
 export function errorOf(status: JobStatus, task: Failure | null): JobError | null {

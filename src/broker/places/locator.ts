@@ -1,6 +1,7 @@
 /** Decodes entries of `unacked`, and finds the queue of each and whether it is held, parked or limited. */
 import { parseEntry, type UnackedEntry } from '../../protocol/redelivery.ts';
 import type { RedisPort } from '../../redis/base/port.ts';
+import { tryOr } from '../../util/values/try-or.ts';
 import type { BrokerKeys } from '../base/keys.ts';
 import { matchBindings, parseBinding } from '../routing/bindings.ts';
 import { readMessage, type DeferredMessage, type HeldMessage, type Message } from './place.ts';
@@ -57,9 +58,5 @@ export class Locator {
 }
 
 export function readUnackedEntry(text: string): UnackedEntry | null {
-  try {
-    return parseEntry(text);
-  } catch {
-    return null;
-  }
+  return tryOr(() => parseEntry(text), null);
 }
