@@ -53,13 +53,16 @@ export class UnfinishedTasks {
 
   /** Resolves to true if a run with the option `handOver` may stop, so that its message is requeued. */
   async mayHandOver(request: Request): Promise<boolean> {
-    const { features, logger } = this.#options;
+    const { channel, features, logger } = this.#options;
     for (const feature of features.with('handOverObstacle')) {
       const why = await feature.handOverObstacle?.(request);
       if (why === undefined) continue;
       logger.warn(`Task ${request.name}[${request.id}] is not handed over, because ${why}`, request.logFields);
       return false;
     }
+    // If the prefetched messages were requeued after the job, they would get ahead of it.
+    await channel.stopTaking();
+    await this.requeueOnShutdown();
     return true;
   }
 

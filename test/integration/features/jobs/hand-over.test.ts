@@ -1,9 +1,10 @@
 /** The option `handOver` with the other features. deploys.test.ts tries it in each pool. */
-import { beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, jest, test } from '@jest/globals';
 import type { Worker } from '../../../../src/app/worker.ts';
 import { brokerSettings } from '../../../../src/broker/base/settings.ts';
+import { Channel } from '../../../../src/broker/channel.ts';
 import type { TaskContext, TaskOptions } from '../../../../src/index.ts';
-import { useRedis } from '../../../support/fixture.ts';
+import { onCleanup, useRedis } from '../../../support/fixture.ts';
 import { openShop } from '../../../support/shop.ts';
 import { until } from '../../../support/until.ts';
 import { QUICK_DISCOVERY, testWorker } from '../../../support/worker.ts';
@@ -49,8 +50,6 @@ async function deploy(
   await until('the first row has begun', () => seen.includes('old: a1'));
   await meanwhile?.(result.id, worker);
   const stopped = worker.stop();
-  // A prefetched message that is requeued after the job would get ahead of it.
-  await until('the requeue of prefetched messages', () => worker.state.reserved.length === 0);
   stopping.resolve(undefined);
   await stopped;
   return { result, startNext: () => open('new').start() };
@@ -73,6 +72,23 @@ test.each([
   await until('both calls have run', () => seen.length === 4);
   expect(seen).toEqual(['old: a1', 'new: a2', 'new: b1', 'new: b2']);
   await shop.reaches(result.id, 'completed');
+});
+
+test('a job stays ahead of prefetched calls, however long its worker takes to stop fetching', async () => {
+  const meanwhile = async (_id: string, worker: Worker): Promise<void> => {
+    for (const file of 'bcd') await send(file);
+    await until('the other calls to wait', () => worker.state.reserved.length === 3);
+    const slow = jest.spyOn(Channel.prototype, 'stopTaking');
+    slow.mockImplementationOnce(async function (this: Channel) {
+      await this.stopTaking();
+      await until('the job to be requeued', () => shop.app.broker.command('LLEN', 'celery'));
+    });
+    onCleanup(() => slow.mockRestore());
+  };
+  const { startNext } = await deploy({}, { meanwhile, settings: QUICK_DISCOVERY });
+  await startNext();
+  await until('all calls have run', () => seen.length === 8);
+  expect(seen).toEqual(['old: a1', ...['a2', 'b1', 'b2', 'c1', 'c2', 'd1', 'd2'].map((row) => `new: ${row}`)]);
 });
 
 test('a job keeps its unique key', async () => {
