@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
  * Checks the data that format 17 added: the types of values in steps and lists, omitted arguments, the serializer of a job,
- * held, deleted and next steps, the items that have left a list, the entry of a periodic task, and the mark of a discarded dead letter.
+ * held and next steps, the items that have left a list, the entry of a periodic task, and the mark of a discarded dead letter.
  *
  *   node values.mjs <built checkout>                      opens each values.rdb beside this file
  *   node values.mjs <built checkout> --make <folder>      makes one, for make.mjs
@@ -77,11 +77,6 @@ app.job('held', async (task) => {
   return (await task.each('rows', [0, 1], each, { collect: true, concurrency: 2, every: 1 })).results[1];
 });
 
-// The first item's step is deleted, and the second item then uses its name.
-app.job('deleted', (task) =>
-  task.each('rows', [0, 1], (row) => (row === 1 && interrupt(), task.step('charge', () => era)), { every: 1 }),
-);
-
 // The pause keeps \`refund\` from starting. The replay does not know the error's class, and would start \`ship\`.
 app.job('branching', async (task) => {
   class Declined extends Error {}
@@ -94,7 +89,7 @@ app.job('branching', async (task) => {
 export const limited = app.task('limited', (name, limit = 10, after) => [name, limit, after === undefined]);
 app.task('broken', { deadLetterQueue: 'failures' }, interrupt);
 `;
-const FAILED = ['typed', 'collected', 'cursor', 'shrinking', 'held', 'deleted'];
+const FAILED = ['typed', 'collected', 'cursor', 'shrinking', 'held'];
 
 await makeOrCheck('values.rdb', make, check);
 
@@ -143,7 +138,6 @@ async function check(server) {
   await item('the count of the items that have left a list', () => resumed('shrinking'), 3);
   await item("a job's arguments in its own serializer", () => resumed('pickled'), [1]);
   await item('a step that a saved item holds for another', () => resumed('held'), 'old');
-  await item('the item of a deleted step', () => refusal(resumed('deleted'), 'was deleted'), true);
   await item('the step that a pause has kept from starting', () => refusal(resumed('branching'), '"refund"'), true);
   await item('arguments that are undefined', () => get('omitted'), ['a', 10, true]);
   await item('the entry of a periodic task', async () => (await app.history.get('periodic')).periodicTask, 'nightly');

@@ -82,12 +82,3 @@ export class ItemSteps {
     if (paths.length > 0) await this.#journal.drop(paths);
   }
 }
-
-/**
- * Returns true if a step that was deleted with the item `former` is new work in `block`: that item has come back, or a later
- * list has its own step of this name. In the handler, or in another item of the same list, it may be a step from outside the list.
- */
-export function mayRunAgain({ outermostItem: item }: Block, former = ''): boolean {
-  const loops = item?.chain[1]?.loopPaths;
-  return former === item?.path || loops?.some((loop) => former.startsWith(`${loop}/`)) === false;
-}

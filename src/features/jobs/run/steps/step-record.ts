@@ -41,7 +41,6 @@ export function startRecord(journal: Journal, { name, work, parent }: StepSite, 
   const continues = open !== undefined || earlier?.isSuspended === true || hasOpenCall;
   const firstFailure = (earlier ?? journal.notes('failed').get(name))?.firstFailure;
   const around = parent.nearest('step');
-  const item = parent.outermostItem?.path;
   const startedAt = continues ? earlier?.startedAt : undefined;
   const sinceMs = startedAt === undefined ? (wait?.sinceMs ?? Date.now()) : Date.parse(startedAt);
   const step = {
@@ -57,7 +56,6 @@ export function startRecord(journal: Journal, { name, work, parent }: StepSite, 
     ...(wait?.untilMs != null && { until: new Date(wait.untilMs).toISOString() }),
     ...(firstFailure !== undefined && { firstFailure }),
     ...(around !== undefined && { parent: around.activity.name }),
-    ...(item !== undefined && { item }),
   } as const;
   return { step, sinceMs, wait, isOpen: open !== undefined, continues };
 }

@@ -15,7 +15,6 @@ import { isBareRetry, lastMoveOf } from '../outcomes/timeouts.ts';
 import type { Block } from '../tree/block.ts';
 import { ChildCalls } from '../waits/child-calls.ts';
 import type { OpenWaits } from '../waits/open-waits.ts';
-import { mayRunAgain } from './item-steps.ts';
 import { deletedError, duplicateError, interrupting, rethrow } from './refusals.ts';
 import type { Forgets } from './run-exit.ts';
 import type { StartGate } from './start-gate.ts';
@@ -219,7 +218,8 @@ export class StepRunner {
     const item = parent.nearest('item')?.path;
     const isOwn = (journal.notes('owner').get(name) ?? parent.path) === parent.path;
     if (!isOwn || (!isLost && (journal.notes('item').get(name) ?? item) !== item)) return duplicateError(name);
-    if (journal.deleted.has(name) && !mayRunAgain(parent, journal.deleted.get(name))) return deletedError(name);
+    // Items may share a name, as when a cursor reads a row again.
+    if (item === undefined && journal.deleted.has(name)) return deletedError(name);
     const record = work.kind === 'value' && !task.isCapturing ? journal.stepOf(name) : undefined;
     // Any stored result would pass for an approval.
     if (record?.state === 'completed' && record.kind !== 'value')

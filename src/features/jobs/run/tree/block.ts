@@ -112,10 +112,6 @@ export class Block {
     return (this.#running?.size ?? 0) === 0 ? this : this.onlyRunning?.innermost;
   }
 
-  get outermostItem(): Block | undefined {
-    return this.chain.findLast((block) => block.kind === 'item');
-  }
-
   /** True if the block's function has returned. The block may still wait for its steps. */
   get hasReturned(): boolean {
     return this.#hasReturned;

@@ -166,8 +166,6 @@ export interface StepRecord extends JobStep, Rank {
   readonly isSuspended?: true;
   /** The rank of the step's first failure. It outlasts further attempts, for ../resumes/handled-steps.ts. */
   readonly firstFailure?: Rank & { readonly isInItem: boolean };
-  /** The path of the outermost item around the step. Unlike the note `item`, it outlasts the deletion of the step. */
-  readonly item?: string;
 }
 
 export interface NextStep {
@@ -251,7 +249,7 @@ export function stepsAround(parent: string | undefined, parentOf: (name: string)
 
 /** Returns a step as users see it. @param isRunning - true if a worker is running the step's job */
 export function shownStep(
-  { order: _order, after: _after, firstFailure: _failure, item: _item, isSuspended, ...step }: StepRecord,
+  { order: _order, after: _after, firstFailure: _failure, isSuspended, ...step }: StepRecord,
   isRunning: boolean,
 ): JobStep {
   const isAlive = isRunning || isSuspended === true || (step.kind ?? step.retryAt ?? step.taskId) !== undefined;

@@ -298,7 +298,7 @@ describe('a step that a queue moves between the handler and an item', () => {
     await expect(again).rejects.toBeInstanceOf(IllegalStateError);
   });
 
-  test('leaves its name to an item of a later list', async () => {
+  test('leaves its name to a later item', async () => {
     const run = newJob();
     await run(chargeInItem);
     const later = run((task) =>
@@ -307,28 +307,18 @@ describe('a step that a queue moves between the handler and an item', () => {
     expect(await later).toMatchObject({ results: [2] });
   });
 
-  test.each<[string, (task: TaskContext, row: number, work: () => unknown) => Promise<unknown>]>([
-    ['directly', (task, _row, work) => task.step('charge', work)],
-    ['in an inner list', (task, row, work) => task.each(`parts ${row}`, [1], () => task.step('charge', work))],
-  ])('is refused if its replay starts %s in another item of that list', async (_where, charge) => {
+  test('leaves its name to the item that needs a shared step first in the next run', async () => {
     const run = newJob();
-    const charges: number[] = [];
-    const chargingIn = (chosen: number) => (task: TaskContext) =>
-      task.each('rows', [1, 2], (row) => (row === chosen ? charge(task, row, () => charges.push(row)) : fail()));
-    await expect(run(chargingIn(1))).rejects.toThrow('refused');
-    await expect(run(chargingIn(2))).rejects.toThrow(/step "charge" has finished.*AsyncResource\.bind\(\)/u);
-    expect(charges).toEqual([1]);
-  });
-
-  test('leaves its name to a row that a cursor reads again', async () => {
-    const run = newJob();
-    const sends: number[] = [];
-    const unsent = { start: 0, read: () => [1, 2], cursorOf: (row: number) => row };
-    const failingAt = (bad: number) => (task: TaskContext) =>
-      task.each('rows', unsent, (row) => (row === bad ? fail() : task.step(`send ${row}`, () => sends.push(row))));
+    let logins = 0;
+    const failingAt = (bad: number) => (task: TaskContext) => {
+      let login: Promise<number> | undefined;
+      return task.each('rows', [1, 2], (row) =>
+        row === bad ? fail() : (login ??= task.step('login', () => ++logins)),
+      );
+    };
     await expect(run(failingAt(2))).rejects.toThrow('refused');
     await run(failingAt(0));
-    expect(sends).toEqual([1, 1, 2]);
+    expect(logins).toBe(2);
   });
 
   test("is replayed in the handler's context while its item runs", async () => {
