@@ -43,6 +43,8 @@ export class ItemSteps {
     if (item === undefined) return this.#unsaved.values().some(({ block: other }) => other.activity.isOpen);
     for (const { block: other, number } of this.#unsaved.values()) {
       if (!other.activity.isOpen || block.isWithin(other) || other.activity.isWaiting) continue;
+      // Its owner is certain. If it were held, an item that gets its name in a changed list would get its result too.
+      if (block.isBeingCalled) return true;
       item.from = Math.min(item.from, number);
       item.to = this.#count;
       return true;

@@ -59,6 +59,8 @@ export class Block {
   readonly loops: Record<'list' | 'cursor', string[]> = { list: [], cursor: [] };
   /** True once a step, list or cursor has started in this block. */
   hasParts = false;
+  /** True until the block's function returns or reaches its first `await`. No queue can have lent it other code by then. */
+  isBeingCalled = false;
   readonly #ports: BlockPorts;
   /** The steps and items directly inside this block whose functions are running. */
   #running: Set<Block> | undefined;
@@ -180,7 +182,12 @@ export class Block {
 
   /** Calls the user's function of a step or item. */
   call(work: () => unknown): unknown {
-    return (this.#returned = { value: work() }).value;
+    this.isBeingCalled = true;
+    try {
+      return (this.#returned = { value: work() }).value;
+    } finally {
+      this.isBeingCalled = false;
+    }
   }
 
   /**

@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import { STANDARD_KEYS as keys } from '../../../../../../src/features/jobs/store/format/keys.ts';
 import { FORMAT_FIELD } from '../../../../../../src/features/jobs/store/format/journal-fields.ts';
 import { Progress } from '../../../../../../src/features/jobs/store/journal/call-progress.ts';
-import { IllegalStateError, Pause, type TaskContext } from '../../../../../../src/index.ts';
+import { IllegalStateError, inBatches, Pause, type TaskContext } from '../../../../../../src/index.ts';
 import { fail, newJob, upTo } from '../runs.ts';
 
 type Loop = (task: TaskContext, each: (n: number) => unknown) => Promise<unknown>;
@@ -277,6 +277,21 @@ describe('a step that a queue starts in the context of another running item', ()
       expect(Object.keys(fields).filter((field) => field.includes('charge') || field.includes('held'))).toEqual([]);
     },
   );
+});
+
+test('a last batch that has grown runs its step again, although an earlier batch was unfinished', async () => {
+  const run = newJob();
+  const written: number[] = [];
+  const writing = (rows: number[], before: () => unknown) => (task: TaskContext) => {
+    const write = async (batch: number[], at: number) => {
+      if (at === 0) await before();
+      await task.step(`batch ${at}`, () => written.push(...batch));
+    };
+    return task.each('rows', inBatches(rows, 2), write, { concurrency: 2 });
+  };
+  await expect(run(writing([1, 2, 3], failLater))).rejects.toThrow('refused');
+  await run(writing([1, 2, 3, 4], setImmediate));
+  expect(written.toSorted()).toEqual([1, 2, 3, 3, 4]);
 });
 
 describe('a step that a queue moves between the handler and an item', () => {
