@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { ResultKeys } from '../../../src/backend/redis/keys.ts';
 import { ResultWaiter } from '../../../src/backend/redis/result-waiter.ts';
 import { BackendError, BrokerConnectionError, DecodeError, TimeoutError } from '../../../src/errors.ts';
@@ -100,6 +100,8 @@ beforeEach(() => {
     },
   });
 });
+
+afterEach(() => void jest.useRealTimers());
 
 const idle = async (): Promise<void> => {
   for (let i = 0; i < 4; i += 1) await new Promise((resolve) => setImmediate(resolve));
@@ -269,14 +271,15 @@ describe('result waiter errors', () => {
   });
 
   test('close() rejects pending waits, closes the subscriber and clears its timers', async () => {
-    const timers = (): number => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
-    const before = timers();
+    // The process's real timers include those of Jest and of earlier test files.
+    jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask'] });
     const result = waiter.wait('a', { timeoutMs: 60_000 });
     const settled = expect(result).rejects.toThrow(/closed while/);
     await idle();
+    expect(jest.getTimerCount()).toBe(1);
     await waiter.close();
     await settled;
-    expect(timers()).toBe(before);
+    expect(jest.getTimerCount()).toBe(0);
     expect(subscriber.closed).toBe(1);
     await expect(waiter.wait('b')).rejects.toThrow(/closed/);
     await waiter.close();

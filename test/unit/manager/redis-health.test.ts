@@ -19,7 +19,6 @@ test('Redis counts as available if its reply is delayed only by a busy event loo
 test('Redis counts as unavailable if it does not reply quickly, and later checks fail fast', async () => {
   const pulse = pulseOf(() => new Promise(() => undefined));
   expect(await pulse.isAvailable()).toBe(false);
-  const askedAt = performance.now();
-  expect(await pulse.isAvailable()).toBe(false);
-  expect(performance.now() - askedAt).toBeLessThan(500);
+  const nextTurn = new Promise((resolve) => setImmediate(resolve, 'still waits'));
+  expect(await Promise.race([pulse.isAvailable(), nextTurn])).toBe(false);
 });

@@ -240,7 +240,7 @@ describe('JSON property tests', () => {
         // JavaScript moves keys that look like indices; toEqual does not mind.
         expect(back).toEqual(value);
       }),
-      { numRuns: 500 },
+      { seed: 1, numRuns: 500 },
     );
   });
 
@@ -251,7 +251,7 @@ describe('JSON property tests', () => {
         expect(text).toMatch(/^[ -~]*$/);
         expect(JSON.parse(text)).toEqual(value);
       }),
-      { numRuns: 500 },
+      { seed: 1, numRuns: 500 },
     );
   });
 
@@ -292,7 +292,7 @@ describe('JSON property tests', () => {
           }
         },
       ),
-      { numRuns: 2000 },
+      { seed: 1, numRuns: 2000 },
     );
   });
 });

@@ -79,6 +79,7 @@ test('timestamps from 1830 to 2109 round-trip to the microsecond with any offset
       expect(instant?.offsetMinutes).toBe(offset);
       expect(isoformat(instant?.epochMs ?? NaN, offset)).toBe(text);
     }),
+    { seed: 1 },
   );
 });
 
