@@ -64,7 +64,7 @@ describe('markRedelivered', () => {
         info['redelivered'] = true;
         expect(JSON.parse(markRedelivered(raw))).toEqual(expected);
       }),
-      { numRuns: 500 },
+      { seed: 1, numRuns: 500 },
     );
   });
 
@@ -77,7 +77,7 @@ describe('markRedelivered', () => {
         const marked = markRedelivered(raw);
         expect(marked.replace(flag, '')).toBe(raw);
       }),
-      { numRuns: 500 },
+      { seed: 1, numRuns: 500 },
     );
   });
 
@@ -87,6 +87,7 @@ describe('markRedelivered', () => {
         const marked = markRedelivered(raw);
         expect(markRedelivered(marked)).toBe(marked);
       }),
+      { seed: 1 },
     );
   });
 
@@ -144,6 +145,7 @@ describe('unwrapEntry', () => {
         const bytes = Buffer.from(`[${raw}, "", ${JSON.stringify(queue)}]`).toString('latin1');
         expect(unwrapEntry(bytes, true)).toEqual({ raw: Buffer.from(raw).toString('latin1'), queue });
       }),
+      { seed: 1 },
     );
   });
 
@@ -159,7 +161,7 @@ describe('unwrapEntry', () => {
         }
         expect(route).toEqual(['', 'celery']);
       }),
-      { numRuns: 1000 },
+      { seed: 1, numRuns: 1000 },
     );
   });
 
@@ -184,6 +186,7 @@ describe('parseEntry', () => {
         const { exchange, routingKey } = parseEntry(Buffer.from(entry).toString('latin1'));
         expect([exchange, routingKey]).toEqual(['', queue]);
       }),
+      { seed: 1 },
     );
   });
 

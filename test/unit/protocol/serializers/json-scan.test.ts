@@ -25,6 +25,7 @@ describe('the JSON scanner', () => {
       fc.property(fc.jsonValue(), fc.constantFrom('', ' ', '\t'), (value, indent) => {
         expect(() => scan(JSON.stringify(value, null, indent))).not.toThrow();
       }),
+      { seed: 1 },
     );
   });
 
@@ -45,7 +46,7 @@ describe('the JSON scanner', () => {
       fc.property(broken, (text) => {
         expect([text, accepts(() => scan(text))]).toEqual([text, accepts(() => JSON.parse(text))]);
       }),
-      { numRuns: 2000 },
+      { seed: 1, numRuns: 2000 },
     );
   });
 

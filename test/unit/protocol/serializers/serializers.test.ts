@@ -193,7 +193,10 @@ describe('msgpack', () => {
       ],
       maxDepth: 4,
     });
-    await fc.assert(fc.property(values, (value) => expect(unpack(pack(value))).toEqual(value)));
+    await fc.assert(
+      fc.property(values, (value) => expect(unpack(pack(value))).toEqual(value)),
+      { seed: 1 },
+    );
     await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         try {
@@ -202,7 +205,7 @@ describe('msgpack', () => {
           expect(bytes.length === 0 || error instanceof DecodeError).toBe(true);
         }
       }),
-      { numRuns: 2000 },
+      { seed: 1, numRuns: 2000 },
     );
   });
 });

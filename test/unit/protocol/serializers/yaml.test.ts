@@ -96,7 +96,7 @@ describe('loadYaml reads what PyYAML safe_load reads', () => {
           if (!(error instanceof DecodeError)) throw error;
         }
       }),
-      { numRuns: 3000 },
+      { seed: 1, numRuns: 3000 },
     );
   });
 });
@@ -165,7 +165,7 @@ describe('dumpYaml', () => {
       fc.property(values, (value) => {
         expect(loadYaml(dumpYaml(value))).toEqual(value);
       }),
-      { numRuns: 500 },
+      { seed: 1, numRuns: 500 },
     );
   });
 });

@@ -91,7 +91,10 @@ describe('saferepr', () => {
     const flat = fc.array(
       fc.oneof(fc.integer(), fc.double(), fc.boolean(), fc.constant(null), fc.stringMatching(/^[a-z ]*$/)),
     );
-    await fc.assert(fc.property(flat, (value) => saferepr(value, null) === pyRepr(value)));
+    await fc.assert(
+      fc.property(flat, (value) => saferepr(value, null) === pyRepr(value)),
+      { seed: 1 },
+    );
   });
 
   test('keeps its output within about twice the length limit', async () => {
@@ -101,6 +104,7 @@ describe('saferepr', () => {
         // One token may pass the limit by its quotes and dots; then follow ", ..." and the brackets of three levels.
         expect(text.replaceAll("\\'", "'").length).toBeLessThanOrEqual(maxLength * 2 + 40);
       }),
+      { seed: 1 },
     );
   });
 
