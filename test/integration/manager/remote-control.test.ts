@@ -53,10 +53,13 @@ test.each([
 });
 
 test("a change of a limit that the worker refuses is answered with the worker's reason", async () => {
-  expect(await post('limits/rendrer', { concurrency: 2 })).toMatchObject({
-    status: 400,
-    detail: "unknown limit (did you mean 'renderer'?)",
+  let answer: unknown;
+  // The route waits only a second for the workers.
+  await until('a reply in time', async () => {
+    answer = await post('limits/rendrer', { concurrency: 2 });
+    return !JSON.stringify(answer).includes('no celeriac worker replied');
   });
+  expect(answer).toMatchObject({ status: 400, detail: "unknown limit (did you mean 'renderer'?)" });
 });
 
 test('a lost worker that responds again is online, without lost tasks, and no longer dismissed', async () => {

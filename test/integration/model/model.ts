@@ -32,6 +32,8 @@ export interface Setup {
   readonly seed: number;
   /** The scenario has an outage, lost writes, and calls that are revoked before they are sent. Leases are short, and revokes last. */
   readonly hasIncidents?: boolean;
+  /** Further settings of the celeriac workers. */
+  readonly workerSettings?: Readonly<Record<string, unknown>>;
 }
 
 export const QUEUES = ['celery', 'other'] as const;

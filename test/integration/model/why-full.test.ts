@@ -2,6 +2,7 @@
 import { beforeAll, expect, test } from '@jest/globals';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { until } from '../../support/until.ts';
+import { QUICK_DISCOVERY } from '../../support/worker.ts';
 import type { Kind } from './model.ts';
 import { World } from './world.ts';
 
@@ -33,6 +34,7 @@ beforeAll(async () => {
     hasDeadLetters: true,
     replies: 'prompt',
     seed: 0,
+    workerSettings: QUICK_DISCOVERY,
   });
   autoClose(world);
   await world.do({ do: 'start', worker: 0 });

@@ -337,7 +337,7 @@ export class World {
   }
 
   async #start(worker: number): Promise<void> {
-    const { slots, prefetchMultiplier, isFair } = this.#setup;
+    const { slots, prefetchMultiplier, isFair, workerSettings } = this.#setup;
     const started = await startWorker(
       { broker: this.#relay.url },
       {
@@ -347,6 +347,7 @@ export class World {
           ...settingsOf(this.#setup),
           worker_prefetch_multiplier: prefetchMultiplier,
           celeriac_queue_limits: isFair ? { [QUEUES[0]]: { fairBy: 'key', concurrency: FAIR_CONCURRENCY } } : {},
+          ...workerSettings,
         },
         env: { MODEL_FOLDER: this.#folder, MODEL_TASKS: JSON.stringify(this.#tasks), MODEL_WORKER: String(worker) },
       },

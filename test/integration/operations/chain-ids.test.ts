@@ -55,7 +55,13 @@ test('the last id names the first job while it runs, is paused, and continues un
   const result = await canvas.applyAsync();
   await until('the job to begin', () => gate.hasBegun());
   const held = `It has not been sent, and is held up by job left.job[${first}]`;
-  await expect(jobs.pauseJob(last)).rejects.toMatchObject({
+  let refusal: unknown;
+  // The job is known to run only if its worker replies within a second.
+  await until('a reply in time', async () => {
+    refusal = await jobs.pauseJob(last).catch((error: unknown) => error);
+    return String(refusal).includes('which is running');
+  });
+  expect(refusal).toMatchObject({
     name: 'JobNotFoundError',
     blockedBy: first,
     message: `there is no job "${last}". ${held}, which is running. Use the id of that job: \`celeriac jobs pause ${first}\``,

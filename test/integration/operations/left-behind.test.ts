@@ -120,6 +120,8 @@ test('why says that a paused job was restarted', async () => {
   await jobs.pauseJob(id);
   await until('the job to stop', async () => (await app.asyncResult(id).state()) === 'PAUSED');
   const next = await jobs.restartJob(id);
+  // The worker lists the job as reserved until Redis has confirmed its acknowledgment.
+  await until('the worker to release it', async () => (await app.why(id)).place === 'ended');
   expect(await app.why(id)).toMatchObject({
     restartedAs: next,
     summary: `Task left.approval[${id}] was restarted as job ${next}.`,

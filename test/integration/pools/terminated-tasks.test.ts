@@ -110,6 +110,7 @@ test('the next worker revokes a cancelled job that a cold stop has requeued afte
   const state = () => app.asyncResult(result.id).state();
   await until('the run', async () => gate.hasBegun() && (await state()) === 'STARTED');
   await jobs.cancelJob(result.id);
+  await until('the terminate', () => worker.output().includes(`Terminating ${result.id}`));
   await (await app.backend()).store({ taskId: result.id, state: 'STARTED', result: {} });
   await worker.kill('SIGQUIT');
   await worker.ended;
