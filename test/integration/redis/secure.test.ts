@@ -352,7 +352,8 @@ describe('Sentinel', () => {
     await expect(open(first, { ...options, retryOnConnect: false }).connect()).rejects.toThrow('no reply within 1 s');
     await open(`${first};${url()}`, options).connect();
     const askedBefore = asked;
-    await open(`${first};${url()}`, options).connect();
+    // With the short timeout, a late reply would make the client go on to the silent Sentinel.
+    await open(`${first};${url()}`, { transportOptions }).connect();
     expect(asked).toBe(askedBefore);
   });
 

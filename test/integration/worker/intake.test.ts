@@ -10,7 +10,7 @@ import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
-import { testWorker } from '../../support/worker.ts';
+import { QUICK_DISCOVERY, testWorker } from '../../support/worker.ts';
 
 const server = useRedis();
 const keys = new BrokerKeys();
@@ -58,7 +58,7 @@ async function expectRequeued(redis: RedisPort, results: readonly { readonly id:
 
 test("pausing a queue requeues its prefetched tasks in order, and keeps another queue's", async () => {
   const url = server.freshDb();
-  const { app, gated, echo, open } = setUp(url, { taskQueues: ['celery', 'other'] });
+  const { app, gated, echo, open } = setUp(url, { taskQueues: ['celery', 'other'], ...QUICK_DISCOVERY });
   const worker = testWorker(app, { concurrency: 1, prefetchMultiplier: 10 });
   onCleanup(open);
   await gated.delay();

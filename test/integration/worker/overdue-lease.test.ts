@@ -10,7 +10,7 @@ import { calls, Proxy } from '../../support/proxy.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { startServer } from '../../support/redis.ts';
 import { until } from '../../support/until.ts';
-import { testWorker } from '../../support/worker.ts';
+import { QUICK_DISCOVERY, testWorker } from '../../support/worker.ts';
 
 const server = useRedis();
 const keys = new BrokerKeys();
@@ -23,7 +23,7 @@ async function busyWorker({ url = server.freshDb(), isTestWorker = false, afterR
   const [proxy, redis] = [await Proxy.start(url), testPort(url)];
   const [lines, ran, released] = [[] as string[], [] as string[], Promise.withResolvers<undefined>()];
   const open = (at: string): Celeriac => {
-    const settings = { celeriacLeaseSeconds: LEASE_SECONDS, workerPrefetchMultiplier: 20 };
+    const settings = { celeriacLeaseSeconds: LEASE_SECONDS, workerPrefetchMultiplier: 20, ...QUICK_DISCOVERY };
     const app = autoClose(new Celeriac('overdue', { brokerUrl: at, resultBackend: at, ...settings }));
     app.configure({ logger: keepingLogger(lines) });
     return app;

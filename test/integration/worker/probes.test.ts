@@ -1,6 +1,6 @@
 /** The HTTP probes and metrics of a worker process while it runs tasks, is busy, loses Redis, and shuts down. */
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { once } from 'node:events';
 import { getPriority, hostname, setPriority } from 'node:os';
@@ -104,14 +104,23 @@ describe('a running worker', () => {
   test('exports the number of active and queued tasks per queue', async () => {
     const gate = closedGate();
     const running = await app.sendTask('tasks.gated_late', { args: [`${gate.path}.marks`, 'x', gate.path] });
-    await until('it runs', async () => (await metric('celery_active_tasks{queue="celery"}')) === 1);
+    const ownGate = `${gate.path}.node@${hostname()}`;
+    // A task of the previous test is active until the worker learns that its result is stored.
+    await until('it runs', () => existsSync(`${ownGate}.begun`));
+    await until('it runs alone', async () => (await metric('celery_active_tasks{queue="celery"}')) === 1);
     expect(await metric('celery_held_messages')).toBe(1);
-    writeFileSync(`${gate.path}.node@${hostname()}`, '');
+    writeFileSync(ownGate, '');
     await running.get({ timeout: 60 });
     await until('it is done with', async () => (await metric('celery_active_tasks{queue="celery"}')) === 0);
+    // A scrape omits the queues if Redis takes more than a second.
+    let text = '';
+    await until('a scrape with the queue', async () => {
+      ({ text } = await ask('/metrics'));
+      return text.includes('\ncelery_queue_length{');
+    });
     expect([
-      await metric('celery_queue_length{queue="celery"}'),
-      await metric('redis_queue_length{queue="celery"}'),
+      valueOf(text, 'celery_queue_length{queue="celery"}'),
+      valueOf(text, 'redis_queue_length{queue="celery"}'),
     ]).toEqual([0, 0]);
   });
 });

@@ -16,7 +16,7 @@ import { ask, startSentinel, startServer } from '../../support/redis.ts';
 import { openShop, resultOf } from '../../support/shop.ts';
 import { withoutStalls } from '../../support/stalls.ts';
 import { until } from '../../support/until.ts';
-import { testWorker } from '../../support/worker.ts';
+import { QUICK_DISCOVERY, testWorker } from '../../support/worker.ts';
 
 const server = useRedis();
 
@@ -102,7 +102,8 @@ describe('a plain task, after a reconnect of the subscriber', () => {
   beforeAll(async () => {
     url = server.freshDb();
     [proxy, { app }] = [await Proxy.start(url), openShop(url)];
-    const worker = await startWorker({ broker: proxy.url }, { args: ['-P', 'prefork', '-c', '1', '-n', 'deaf@test'] });
+    const args = ['-P', 'prefork', '-c', '1', '-n', 'deaf@test'];
+    const worker = await startWorker({ broker: proxy.url }, { args, settings: QUICK_DISCOVERY });
     output = () => worker.output();
   });
 
