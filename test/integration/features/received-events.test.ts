@@ -5,16 +5,18 @@ import { BrokerKeys } from '../../../src/broker/base/keys.ts';
 import { autoClose, useRedis } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
 import { until } from '../../support/until.ts';
-import { testWorker } from '../../support/worker.ts';
+import { QUICK_DISCOVERY, testWorker } from '../../support/worker.ts';
 
 const server = useRedis();
 const keys = new BrokerKeys();
 
-async function watchedApp() {
+async function watchedApp(settings = {}) {
   const url = server.freshDb();
   const lines: string[] = [];
   const events: Record<string, unknown>[] = [];
-  const app = autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, workerSendTaskEvents: true }));
+  const app = autoClose(
+    new Celeriac('shop', { brokerUrl: url, resultBackend: url, workerSendTaskEvents: true, ...settings }),
+  );
   app.configure({ logger: keepingLogger(lines) });
   await autoClose(app.events.receiver({ '*': (event) => void events.push(event) })).start();
 
@@ -47,7 +49,7 @@ test.each(KINDS)('a debounced call of a %s is received once', async (_kind, opti
 });
 
 test('a debounced call that takes over the turn of a waiting one is received once, with its own arguments', async () => {
-  const { app, expectReceivedOnce } = await watchedApp();
+  const { app, expectReceivedOnce } = await watchedApp(QUICK_DISCOVERY);
   let isBusy = false;
   app.task('busy', () => {
     isBusy = true;

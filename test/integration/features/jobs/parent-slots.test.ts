@@ -1,5 +1,5 @@
 /** A parent that waits for a quick child lends its slot, or keeps it while no other task needs it. The clock stands, so that time cannot free it. */
-import { describe, expect, jest, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { WorkerOptions } from '../../../../src/app/worker.ts';
@@ -7,6 +7,7 @@ import { OBSTACLE_ATTRIBUTE } from '../../../../src/client/control/obstacles.ts'
 import { Celeriac, JobManager, type TaskContext } from '../../../../src/index.ts';
 import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { startWorker } from '../../../support/processes.ts';
+import { stopClock } from '../../../support/stop-clock.ts';
 import { until } from '../../../support/until.ts';
 import { QUICK_DISCOVERY, testWorker } from '../../../support/worker.ts';
 
@@ -17,12 +18,6 @@ const server = useRedis();
 function shop() {
   const url = server.freshDb();
   return { url, app: autoClose(new Celeriac('shop', { brokerUrl: url, resultBackend: url, ...QUICK_DISCOVERY })) };
-}
-
-function stopClock() {
-  const spy = jest.spyOn(Date, 'now').mockReturnValue(Date.now());
-  onCleanup(() => spy.mockRestore());
-  return spy;
 }
 
 /** Like `pLimit(1)`. */

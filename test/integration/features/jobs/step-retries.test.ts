@@ -3,6 +3,7 @@ import { beforeEach, expect, test } from '@jest/globals';
 import type { TaskContext } from '../../../../src/index.ts';
 import { useRedis } from '../../../support/fixture.ts';
 import { openShop, resultOf } from '../../../support/shop.ts';
+import { stopClock } from '../../../support/stop-clock.ts';
 import { until } from '../../../support/until.ts';
 import { testWorker } from '../../../support/worker.ts';
 
@@ -94,6 +95,8 @@ test.each([
 ])('a delay that %s suspends the run', async (_, options, defaultRetryDelay) => {
   const job = shop.app.job('poll', options, (task) => poll(task, { ...LONGEST, defaultRetryDelay }));
   await shop.start();
+  // The worker judges what is left of a delay once the failure is stored.
+  stopClock();
   await job.delay();
   await until('the run is suspended', () => suspensions() === 1);
   expect(seen).toEqual(['503']);
@@ -105,7 +108,11 @@ test('the delays in a single slot count together', async () => {
     await poll(task);
   });
   await testWorker(shop.app, { concurrency: 1 }).start();
+  // Slow writes would shorten the two delays until they fit together.
+  const clock = stopClock();
   await job.delay();
+  await until('the first delay', () => shop.lines.some((line) => line.includes('gets retry 1')));
+  clock.mockReturnValue(Date.now() + 1000);
   await until('the run is suspended', () => suspensions() === 1);
   expect(seen).toEqual(['503', '503']);
 });

@@ -22,6 +22,7 @@ import { autoClose, onCleanup, useRedis } from '../../../support/fixture.ts';
 import { keyOf, startJobApi, type JobApi } from '../../../support/job-api.ts';
 import { calls, Proxy } from '../../../support/proxy.ts';
 import { keepingLogger } from '../../../support/quiet-logger.ts';
+import { stopClock } from '../../../support/stop-clock.ts';
 import { makeDue } from '../../../support/time-passes.ts';
 import { until } from '../../../support/until.ts';
 import { testWorker } from '../../../support/worker.ts';
@@ -148,7 +149,12 @@ describe('a suspended job', () => {
     signals.taskPostrun.connect(onPostrun);
     onCleanup(() => signals.taskPostrun.disconnect(onPostrun));
     await testWorker(own).start();
-    expect(await resultOf((await job.applyAsync({ queue })).id)).toBe(0);
+    // After a stall, the sleep would end in its run.
+    const clock = stopClock();
+    const { id } = await job.applyAsync({ queue });
+    await until('the end of the first run', () => seen.includes('SUSPENDED') || seen.includes('RETRY'));
+    clock.mockRestore();
+    expect(await resultOf(id)).toBe(0);
     await until('the last signal', () => seen.includes('SUCCESS'));
     expect(seen).toEqual(['step', ...expected]);
   });
