@@ -1,7 +1,7 @@
 /** `why` and `queues` beside real Python workers. */
-import { beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { Celeriac, type Whereabouts } from '../../../src/index.ts';
-import { autoClose, useRedis } from '../../support/fixture.ts';
+import { autoClose, onCleanup, useRedis } from '../../support/fixture.ts';
 import { closedGate } from '../../support/gate.ts';
 import { findPython, python, startPythonWorker } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
@@ -58,6 +58,11 @@ print(json.dumps([each.id for each in sent]))`,
   );
 
   test('pausing a queue cancels its Python consumers, and resuming restores only those consumers', async () => {
+    // A pause or resume waits only two seconds for each reply, and a repetition would get another report.
+    const broadcast = app.control.broadcast.bind(app.control);
+    const spy = jest.spyOn(app.control, 'broadcast');
+    spy.mockImplementation((method, args, options) => broadcast(method, args, { ...options, ...patient }));
+    onCleanup(() => spy.mockRestore());
     await until('the worker to answer', async () => (await app.control.pauseQueue('mails')).told.length > 0);
     const consumers = async () =>
       (await app.control.listQueues(patient)).find(({ name }) => name === 'mails')?.consumers;

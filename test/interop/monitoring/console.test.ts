@@ -719,10 +719,13 @@ const HOSTILE = '<img src=x onerror=alert(1)>';
     expect(await tabs.locator('a:has(.badge)').allTextContents()).toEqual(['Overview7', 'Queues7']);
     await tabs.getByRole('group', { name: 'System' }).getByRole('link', { name: 'Queues 7 problems' }).waitFor();
     const order = /spare stalled.*legacy stalled.*archive no consumer.*celery/su;
-    expect(await operator.table('Queues').innerText()).toMatch(order);
+    // The empty queues are missing from a response for which the Python worker has taken over a second.
+    const showsOrder = (): Promise<void> =>
+      operator.polling(until('the ranked queues', async () => order.test(await operator.table('Queues').innerText())));
+    await showsOrder();
     await operator.follow('All queues');
     await operator.button('Longest wait').waitFor();
-    expect(await operator.table('Queues').innerText()).toMatch(order);
+    await showsOrder();
     warnings.length = 0;
     await operator.open();
     await operator.sees('No problems found');

@@ -268,7 +268,8 @@ describe("Flower's worker controls", () => {
     const gate = closedGate();
     const sent = [];
     for (let i = 0; i < 10; i += 1) sent.push(await app.sendTask('tasks.gated', { args: [gate.path], queue: 'turns' }));
-    // Two of the ten tasks are running.
+    // Until two of the ten run, the backlog can also have eight while the others are still in the queue.
+    await until('two to run', async () => ((await details())['active'] as unknown[] | undefined)?.length === 2);
     await until('eight to be shown', async () => (await sizeOf(backlog)) === 8);
     expect(await sizeOf('turns')).toBe(0);
     expect(await page('/broker')).toMatch(/celeriac:backlog:turns<\/td>\s*<td[^>]*>\s*8\s*</u);
