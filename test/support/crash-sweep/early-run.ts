@@ -117,7 +117,8 @@ export class EarlyRun {
       if (before.isBusy || (await this.#hasRecords())) return false;
       const { total, filled } = await countMessages(redis, victim, survivor.queues);
       for (const queue of QUEUES.filter((each) => filled.includes(each))) await survivor.consume(queue);
-      return total === 0 && survivor.load.started === before.started;
+      // An early ack between the two reads above has turned a message into a record, and its task may not have started yet.
+      return total === 0 && !(await this.#hasRecords()) && survivor.load.started === before.started;
     });
   }
 

@@ -144,7 +144,7 @@ test('why and inspect limits show the end of a postponement, and a reset lifts i
   for (const key of ['busy', 'idle']) await waiting(send('lifted', [key, [600]]));
   const ids = [await limited(send('lifted', ['busy']))];
 
-  const { waitsFor, summary, advice } = await app.why(String(ids[0]));
+  const { waitsFor, summary, advice } = await app.why(String(ids[0]), { timeout: 10 });
   const end = waitsFor?.kind === 'limit' ? waitsFor.postponedUntil : undefined;
   expect(Number(end) - 600_000).toBeGreaterThanOrEqual(before);
   expect(Number(end) - 600_000).toBeLessThanOrEqual(Date.now());
@@ -155,9 +155,13 @@ test('why and inspect limits show the end of a postponement, and a reset lifts i
   const api = await startJobApi(url);
   const shown = { key: 'busy', postponed_until: end?.toISOString() };
   expect((await api.ask(keyOf('root'), 'GET', `/tasks/${ids[0]}/why`)).body).toMatchObject({ waits_for: shown });
-  expect(JSON.stringify((await api.ask(keyOf('root'), 'GET', '/cluster/limits')).body)).toContain(
-    `"waiting":1,"postponed_until":"${shown.postponed_until}"`,
-  );
+  // The API lists only the limits of workers that reply within a second.
+  let limits = '';
+  await until('a reply of a worker', async () => {
+    limits = JSON.stringify((await api.ask(keyOf('root'), 'GET', '/cluster/limits')).body);
+    return limits.includes('"lifted"');
+  });
+  expect(limits).toContain(`"waiting":1,"postponed_until":"${shown.postponed_until}"`);
   await limit('rate', '2000/s');
   expect(await statsOf()).toMatchObject({ postponed_until: { idle: expect.any(String) }, waiting: { busy: 1 } });
 

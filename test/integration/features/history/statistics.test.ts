@@ -14,8 +14,11 @@ const brokerKeys = new BrokerKeys();
 const keys = new HistoryKeys(brokerKeys);
 const server = useRedis();
 let app: Celeriac;
+/** One time for all runs of a test, so that they share their buckets even if an hour or a day ends meanwhile. */
+let now: number;
 
 beforeEach(() => {
+  now = Date.now();
   app = autoClose(new Celeriac('shop', { brokerUrl: server.freshDb() }));
 });
 
@@ -25,7 +28,7 @@ type Run = readonly [name: string, daysAgo: number, seconds: number | 'failed'];
 async function store(runs: readonly Run[], bytes = 33_554_432): Promise<void> {
   const writer = new TableWriter<Runs>(app.broker, keys, RUNS_BY_NAME, bytes);
   for (const [name, daysAgo, seconds] of runs) {
-    const atMs = Date.now() - daysAgo * DAY_MS;
+    const atMs = now - daysAgo * DAY_MS;
     const outcome = seconds === 'failed' ? ({ kind: 'failed' } as const) : ({ kind: 'succeeded', seconds } as const);
     countRun(writer.row(atMs, name), { atMs, task: { name }, ...outcome });
   }
@@ -122,7 +125,7 @@ test('statistics skip a corrupt time bucket and still count the others', async (
     ['mail', 0, 1],
     ['mail', 5, 1],
   ]);
-  await app.broker.command('SET', keys.bucket('names', DAY_MS, Math.floor(Date.now() / DAY_MS) - 5), 'not deflated');
+  await app.broker.command('SET', keys.bucket('names', DAY_MS, Math.floor(now / DAY_MS) - 5), 'not deflated');
   expect((await app.history.taskStatistics({ period: '30d' })).all.count).toBe(1);
 });
 

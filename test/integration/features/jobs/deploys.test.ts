@@ -11,6 +11,8 @@ import { until } from '../../../support/until.ts';
 
 const app = join(import.meta.dirname, '../../../fixtures/apps/deploys.mjs');
 const ROWS = ['0', '1', '2', '3', '4', '5'];
+/** For a test that releases a row during a cold stop, which may take over 2 seconds on a busy machine. */
+const LONG_WIND_DOWN = { WIND_DOWN_MS: '60000' };
 const server = useRedis();
 let broker: string;
 let shop: ReturnType<typeof openShop>;
@@ -47,8 +49,10 @@ describe.each(['async', 'prefork', ...(isReleaseRun ? ['solo', 'threads'] : [])]
   /** Pool solo runs one task at a time. */
   const some = (...names: string[]): string[] => (pool === 'solo' ? names.slice(0, 1) : names);
   const env = { CELERIAC_LEASE_SECONDS: '5', CELERIAC_RECOVERY_INTERVAL: '0.5' };
-  const start = async (count: number) =>
-    autoClose(await startWorker({ broker }, { app, args: ['-P', pool, '-c', String(count)], env }));
+  const start = async (count: number, more = {}) =>
+    autoClose(
+      await startWorker({ broker }, { app, args: ['-P', pool, '-c', String(count)], env: { ...env, ...more } }),
+    );
 
   async function finish(ids: string[]): Promise<unknown[]> {
     await release(ids);
@@ -80,7 +84,7 @@ describe.each(['async', 'prefork', ...(isReleaseRun ? ['solo', 'threads'] : [])]
 
   test('a cold stop lets the running step or item finish, starts no other, and repeats none', async () => {
     const names = some('list', 'cursor', 'steps', 'steps beside a wait');
-    const worker = await start(names.length + Number(pool !== 'solo'));
+    const worker = await start(names.length + Number(pool !== 'solo'), LONG_WIND_DOWN);
     const ids = await Promise.all(names.map(begin));
     const plain = pool === 'solo' ? undefined : await begin('plain');
     worker.child.kill('SIGQUIT');
@@ -103,7 +107,7 @@ describe.each(['async', 'prefork', ...(isReleaseRun ? ['solo', 'threads'] : [])]
   }, 120_000);
 
   test('a job that ends during a cold stop has its result, and is not requeued', async () => {
-    const worker = await start(1);
+    const worker = await start(1, LONG_WIND_DOWN);
     const id = await begin('clears');
     worker.child.kill('SIGQUIT');
     await until('the worker has begun to stop', () => worker.output().includes('Cold shutdown'));

@@ -1,7 +1,7 @@
 /** Each change of a job's state is one exchange with Redis, and one more after a change by another program. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, expect, jest, test } from '@jest/globals';
-import type { Worker } from '../../../../src/app/worker.ts';
+import type { Worker, WorkerOptions } from '../../../../src/app/worker.ts';
 import { PROGRESS, STORE } from '../../../../src/backend/redis/scripts.ts';
 import { STANDARD_KEYS as keys } from '../../../../src/features/jobs/store/format/keys.ts';
 import { SHELVE } from '../../../../src/features/jobs/store/access/action-scripts.ts';
@@ -62,11 +62,15 @@ beforeEach(async () => {
   });
 });
 
-async function start(run: (task: TaskContext) => unknown = () => 1, settings = {}, concurrency = 4): Promise<Worker> {
+async function start(
+  run: (task: TaskContext) => unknown = () => 1,
+  settings = {},
+  options: Partial<WorkerOptions> = {},
+): Promise<Worker> {
   const app = new Celeriac('test', { brokerUrl: url, resultBackend: proxy.url, ...settings });
   app.configure({ logger: keepingLogger() });
   app.task('work', { bind: true, job: true }, (task) => run(task));
-  const worker = testWorker(app, { concurrency });
+  const worker = testWorker(app, { concurrency: 4, ...options });
   await worker.start();
   return worker;
 }
@@ -153,7 +157,8 @@ test('a job is registered before a receiver hears of it', async () => {
 async function startBusy(): Promise<{ worker: Worker; runs: string[]; release: () => void }> {
   const [gate, runs] = [Promise.withResolvers(), [] as string[]];
   const release = (): void => gate.resolve(undefined);
-  const worker = await start(({ request }) => (request.id === ID ? runs.push(ID) : gate.promise), QUICK_DISCOVERY, 1);
+  const run = ({ request }: TaskContext) => (request.id === ID ? runs.push(ID) : gate.promise);
+  const worker = await start(run, QUICK_DISCOVERY, { concurrency: 1 });
   onCleanup(release);
   await send({ taskId: 'other' });
   await until('the slot to be taken', () => worker.state.active.size === 1);
@@ -196,7 +201,8 @@ test('a copy that is fetched with its job is dropped, although it gets a slot af
 test('a copy that waits for a slot while another worker completes its job is dropped', async () => {
   const { runs, release } = await startBusy();
   const gate = Promise.withResolvers();
-  await start(() => gate.promise, { taskDefaultQueue: 'elsewhere' });
+  // The busy worker would stop prefetching once it had discovered a namesake, and for a while after a peer's first heartbeat.
+  await start(() => gate.promise, { taskDefaultQueue: 'elsewhere' }, { nodename: 'other@h', withoutHeartbeat: true });
   await client.sendTask('work', { taskId: ID, queue: 'elsewhere' });
   await reaches('running');
   const reading = proxy.hold('reply', (command) => command[0] === 'HGET' && command.includes('outcome'));
