@@ -18,7 +18,7 @@ const ifPython = findPython() === undefined ? describe.skip : describe;
 const CHORDS = 1000;
 /** One in this many chords has a failing part. */
 const FAILING = 10;
-const seed = Date.now() % 1_000_000;
+const seed = Number(process.env['CELERIAC_TEST_SEED'] ?? 1);
 
 interface Message {
   body: string;
