@@ -33,8 +33,12 @@ function cellOf(list: string): Int32Array {
 
 /** Applies a change. A pool's process calls this with those of its worker. */
 export function changeLead([list, number]: LeadChange): void {
-  if (Atomics.exchange(cellOf(list), 0, number) === number) return;
-  for (const listener of listeners) listener([list, number]);
+  if (Atomics.exchange(cellOf(list), 0, number) !== number) announceLead([list, number]);
+}
+
+/** Makes the connections follow a change that has been applied. */
+export function announceLead(change: LeadChange): void {
+  for (const listener of listeners) listener(change);
 }
 
 /** Calls `listener` with the present leads, and then with each change. Returns a function that stops the calls. */

@@ -39,12 +39,8 @@ test.each(['prefork', 'threads'])('the connections of a worker with pool %s stay
   // The oldest connection is the one that takes messages.
   const oldest = Math.min(...(await first.clients()).map((line) => Number(/^id=(\d+)/u.exec(line)?.[1])));
   await first.admin.command('CLIENT', 'KILL', 'ID', oldest);
-  const haveLeft = (): Promise<void> =>
-    until('all connections have left the first server', async () => (await first.clients()).length === 0);
-  // A process learns of the move before its next task. A thread polls for it, and until then sends to the first server.
-  if (pool === 'threads') await haveLeft();
   await second.isUsed();
-  await haveLeft();
+  await until('all connections have left the first server', async () => (await first.clients()).length === 0);
 
   await second.admin.command('CLIENT', 'KILL', 'TYPE', 'pubsub');
   await second.isUsed();
