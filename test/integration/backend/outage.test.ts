@@ -1,7 +1,8 @@
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { BackendError } from '../../../src/errors.ts';
 import type { ResultRecord } from '../../../src/protocol/result-meta.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { Proxy } from '../../support/proxy.ts';
 import { startServer, type TestServer } from '../../support/redis.ts';
 import { testBackend, testConnection, until } from './harness.ts';
 
@@ -15,6 +16,10 @@ beforeEach(async () => {
   redis = testConnection(url);
 });
 
+afterEach(() => {
+  jest.useRealTimers();
+});
+
 const ONE_RETRY = { resultBackendTransportOptions: { retry_policy: { max_retries: 1 } } };
 const key = (id: string): string => `celery-task-meta-${id}`;
 const record = (taskId: string, state: string, result: unknown = null): ResultRecord => ({ taskId, state, result });
@@ -22,9 +27,18 @@ const levels = (log: readonly { level: string }[]): string[] => log.map(({ level
 
 test.each([0, 1])('with max_retries %i, the first read waits for its connection to open', async (retries) => {
   const settings = { resultBackendTransportOptions: { retry_policy: { max_retries: retries } } };
-  await redis.command('CLIENT', 'PAUSE', '50');
-  const { backend } = testBackend(url, { retryForever: false, settings });
-  await expect(backend.fetch('a')).resolves.toMatchObject({ status: 'PENDING' });
+  const proxy = await Proxy.start(url);
+  const { backend } = testBackend(proxy.url, { retryForever: false, settings });
+  // The read waits for one second, which a busy machine can use up. So timeouts pass only as the test advances them.
+  jest.useFakeTimers({
+    doNotFake: ['setImmediate', 'setInterval', 'clearInterval', 'nextTick', 'queueMicrotask', 'performance'],
+  });
+  const opening = proxy.hold('command', () => true);
+  const read = backend.fetch('a');
+  const handshake = await opening;
+  jest.advanceTimersByTime(999);
+  handshake.pass();
+  await expect(read).resolves.toMatchObject({ status: 'PENDING' });
 });
 
 describe('when the server dies', () => {

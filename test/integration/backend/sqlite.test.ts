@@ -176,12 +176,13 @@ describe("SQLite's own process", () => {
     });
   }
 
-  /** A process without a parent may stay a zombie, if nothing reaps it. */
+  /**
+   * A process without a parent may stay a zombie, if nothing reaps it. Linux shows `Zl` while only its main thread has ended,
+   * and the other threads still keep its locks.
+   */
   function hasEnded(pid: number): boolean {
     try {
-      return execFileSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' })
-        .trim()
-        .startsWith('Z');
+      return /^\s*Z(?!.*l)/u.test(execFileSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }));
     } catch {
       return true;
     }

@@ -34,7 +34,9 @@ async function bind(queue: QueueDeclaration): Promise<void> {
 }
 
 async function start(overrides: Parameters<typeof testChannel>[1] = {}): Promise<TestChannel> {
-  const opening = testChannel(url, { visibilityTimeoutSeconds: 60, ...overrides });
+  // After a slow reply from Redis, sweeps restore nothing for the length of a lease. So a later one must get its turn.
+  const sweeping = { visibilityTimeoutSeconds: 60, unackedRestoreIntervalSeconds: 0.1, leaseSeconds: 10 };
+  const opening = testChannel(url, { ...sweeping, ...overrides });
   onCleanup(() => stopChannel(opening.channel));
   await opening.channel.start();
   return opening;
