@@ -1,6 +1,6 @@
 /** A worker under npm, which forwards a signal only if the script uses `exec`, and then also one from the terminal. */
 import { beforeAll, expect, test } from '@jest/globals';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Celeriac } from '../../../src/index.ts';
 import { autoClose, tempFolder, useRedis } from '../../support/fixture.ts';
@@ -9,7 +9,7 @@ import { launch } from '../../support/processes.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
-const command = `node ${join(root, 'dist', 'cli', 'main.js')} -A ${join(root, 'test', 'fixtures', 'apps', 'interop.mjs')}`;
+const command = `${join(root, 'dist', 'cli', 'main.js')} -A ${join(root, 'test', 'fixtures', 'apps', 'interop.mjs')}`;
 
 const server = useRedis();
 let folder: string;
@@ -18,7 +18,7 @@ beforeAll(() => {
 });
 
 test('a worker does a warm shutdown when the npm process that started it exits', async () => {
-  const scripts = { worker: `${command} worker -l info` };
+  const scripts = { worker: `node ${command} worker -l info` };
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'shop', private: true, scripts }));
   const broker = server.freshDb();
   const env = { ...process.env, INTEROP_BROKER: broker, INTEROP_BACKEND: broker };
@@ -28,9 +28,20 @@ test('a worker does a warm shutdown when the npm process that started it exits',
   expect(npm.output()).toContain('worker: Warm shutdown (MainProcess)');
 });
 
+/** Sends the terminal's signal as soon as that of npm arrives. A busy machine could put over a second between two other senders. */
+const TERMINAL = `
+import { writeSync } from 'node:fs';
+const { emit } = process;
+let count = 0;
+process.emit = function (name, ...args) {
+  if (name === 'SIGINT' && (count += 1) === 1) process.kill(process.pid, 'SIGINT');
+  else if (name === 'SIGINT') writeSync(2, 'the second signal');
+  return emit.call(this, name, ...args);
+};`;
+
 test('one Ctrl+C, which the terminal and npm both deliver, lets the running task finish', async () => {
-  const pidfile = join(folder, 'worker.pid');
-  const scripts = { worker: `exec ${command} worker -l info --pidfile ${pidfile}` };
+  writeFileSync(join(folder, 'terminal.mjs'), TERMINAL);
+  const scripts = { worker: `exec node --import ./terminal.mjs ${command} worker -l info` };
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'shop', private: true, scripts }));
   const broker = server.freshDb();
   const env = { ...process.env, INTEROP_BROKER: broker, INTEROP_BACKEND: broker };
@@ -39,9 +50,8 @@ test('one Ctrl+C, which the terminal and npm both deliver, lets the running task
   const gate = closedGate();
   const result = await app.sendTask('tasks.gated', { args: [gate.path] });
   await until('it runs', () => gate.hasBegun());
-  process.kill(Number(readFileSync(pidfile, 'utf8')), 'SIGINT');
   await npm.kill('SIGINT');
-  await until('the shutdown begins', () => npm.output().includes('Warm shutdown'));
+  for (const text of ['Warm shutdown', 'the second signal']) await until(text, () => npm.output().includes(text));
   gate.open();
   await npm.ended;
   expect(npm.output()).not.toContain('will terminate all');

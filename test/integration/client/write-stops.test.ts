@@ -1,8 +1,10 @@
 /** While Redis refuses all writes, only the sends of a worker's tasks wait. */
-import { beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { once } from 'node:events';
+import { setImmediate } from 'node:timers/promises';
 import { Celeriac, JobManager, signals } from '../../../src/index.ts';
 import type { RedisPort } from '../../../src/redis/base/port.ts';
+import { LimitTimers } from '../../../src/worker/pool/base/time-limits.ts';
 import { testPort } from '../../support/channel.ts';
 import { autoClose, onCleanup } from '../../support/fixture.ts';
 import { keepingLogger } from '../../support/quiet-logger.ts';
@@ -95,9 +97,21 @@ describe.each([
 });
 
 describe('a replacement that waits beyond the hard time limit', () => {
+  /** Keeps time limits from firing until `ready` resolves. They still count from the start of their runs. */
+  function holdLimits(ready: Promise<unknown>): void {
+    // oxlint-disable-next-line typescript/unbound-method -- it is called with its instance below
+    const { set } = LimitTimers.prototype;
+    const spy = jest.spyOn(LimitTimers.prototype, 'set').mockImplementation(function (this: LimitTimers, limits) {
+      void ready.then(() => set.call(this, limits));
+    });
+    onCleanup(() => spy.mockRestore());
+  }
+
   /** Returns after the outage. */
   async function replaceInOutage(afterwards: () => unknown) {
     const outage = Promise.withResolvers<undefined>();
+    // The replacement begins its send in the tick of the outage.
+    holdLimits(outage.promise.then(() => setImmediate()));
     const next = app.task('next', () => 'done');
     const replaces = app.task('replaces', { bind: true, timeLimit: 2 }, (task) =>
       outage.promise.then(() => task.replace(next.s())).finally(afterwards),
